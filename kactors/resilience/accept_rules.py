@@ -3,12 +3,13 @@
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from difflib import get_close_matches
+from glob import escape
 from typing import Final
 
 import attrs
 
 from kactors.api.meta import name_of
-from kactors.evidence.acceptance import Acceptance, Kind, Rule, WarningText
+from kactors.evidence.acceptance import Acceptance, Kind, Rule, WarningText, has_text
 from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.release import Release
 from kactors.resilience.terms import DRAIN_ALL, Cause
@@ -16,6 +17,14 @@ from kactors.scenario.errors import InvalidScenario
 
 #: Users' values of ``--accept-warning`` may have any of these names for that event.
 _DRAIN_ALL_NAMES: Final = ("drain-all", DRAIN_ALL, "the upgrade")
+#: The warnings of earlier releases, which users may still accept, with their texts.
+_RETIRED: Final = {
+    "survived-by-timing": (
+        "{} has no PodDisruptionBudget, and survived drain-all only because its pods started "
+        "faster than the nodes were drained"
+    ),
+    "drain-incomplete": "drain-all got stuck at {}, so the other workloads saw only a part of it",
+}
 
 
 @attrs.frozen(kw_only=True)
@@ -35,6 +44,15 @@ class _ReleaseRule(Rule):
             self.rule.matches(version.reworded(version.replace("drain-all", name)), kind)
             for version in (notice, notice.masked(self.mask))
             for name in _DRAIN_ALL_NAMES
+        )
+
+    def names_retired_warning(self) -> bool:
+        return self.value.partition(":")[0] in _RETIRED or any(
+            has_text(text.format(workload.label).replace("drain-all", name), self.value)
+            for text in _RETIRED.values()
+            for workload in self.release.workloads
+            for name in _DRAIN_ALL_NAMES
+            if isinstance(self.rule, WarningText)
         )
 
     def names_cause_of(self, finding: Notice) -> bool:
@@ -99,7 +117,11 @@ def for_release(acceptance: Acceptance, release: Release, mask: Callable[[str], 
                 release.workload(name)
             except InvalidScenario as problem:
                 raise InvalidScenario(f"--accept {name}:{cause}: {problem}") from None
-    return type(acceptance)().plus(
+    rules = [
         _ReleaseRule(rule.value, rule.origin, rule=rule, release=release, mask=mask, noun=rule.noun)
         for rule in acceptance.rules
-    )
+    ]
+    # Otherwise --strict would fail on a value that nothing matches any more.
+    obsolete = [rule for rule in rules if rule.names_retired_warning()]
+    unused = (Notice("unused-accept", "", value=rule.value) for rule in obsolete)
+    return type(acceptance)().plus([*rules, *(Rule(escape(notice.id)) for notice in unused)])

@@ -18,12 +18,12 @@ from kactors.plain_text import listed
 from kactors.resilience.accept_rules import for_release
 from kactors.resilience.diagnosis.findings import Finding, findings_of
 from kactors.resilience.diagnosis.limits import Baseline, Limits
-from kactors.resilience.diagnosis.near_misses import budget_miss, meant_budget
+from kactors.resilience.diagnosis.regressions import is_known, worse_cells
 from kactors.resilience.diagnosis.services import untested_services
 from kactors.resilience.fixes.search import FixSearch
 from kactors.resilience.fixes.value_search import ValueSearch
 from kactors.resilience.inputs.intake import Intake, InvalidObjects, take_in
-from kactors.resilience.inputs.lifecycle import UPGRADE, Lifecycle
+from kactors.resilience.inputs.lifecycle import Lifecycle
 from kactors.resilience.inputs.reading import UNREAD
 from kactors.resilience.inputs.release import Release, template_of
 from kactors.resilience.inputs.resource_table import Table
@@ -35,7 +35,7 @@ from kactors.resilience.runs.events import ALL_EVENTS
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.sizing import like_dump, sized_for
 from kactors.resilience.runs.trial import Progress, Trial, cut_off, run_trial
-from kactors.resilience.terms import DRAIN_ALL, MISTAKE, Severity, event_name
+from kactors.resilience.terms import Severity, event_name
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origins
 from kactors.scenario.script.helm import HelmFailed
@@ -213,14 +213,10 @@ class Check:
         def diagnose(trial: Trial) -> list[Finding]:
             baseline = self.baseline
             by_key = findings_of(trial, limits, baseline)
-            for key, finding in by_key.items():
+            for finding in by_key.values():
                 mask_finding(redactor, finding)
-                finding.is_known = bool(
-                    baseline and baseline.knows(key, finding.severity, len(finding.also))
-                )
-                if baseline and finding.is_mistake and self.fail_on == MISTAKE:
-                    breaks = finding.severity is Severity.BROKEN and UPGRADE in finding.events
-                    finding.is_known &= baseline.knows_mistake(key, breaks_upgrade=breaks)
+                if baseline:
+                    finding.is_known = is_known(finding, trial, baseline, self.fail_on)
                 finding.is_accepted = all(map(acceptance.accepts, finding.notices))
             return list(by_key.values())
 
@@ -277,7 +273,7 @@ class Check:
             trial=trial,
             findings=_worst_first(findings),
             fix_search=fix_search,
-            regressions=None if self.baseline is None else dict(_regressions(trial, self.baseline)),
+            regressions=self.baseline and dict(worse_cells(trial, findings, self.baseline)),
             untested=(*self.ignored, *intake.warnings, *self._untested(trial, findings)),
             acceptance=acceptance,
             assumptions=(
@@ -295,12 +291,13 @@ class Check:
     def _installation(self, intake: Intake) -> Installation:
         release = intake.release
         cluster = sized_for(release) if self.dump is None else like_dump(self.dump, release)
+        assumptions = Assumptions.parse(self.assume, release)
+        knobs = _KNOBS | assumptions.knobs
         topology = attrs.evolve(
-            cluster.topology, kubernetes=self.kubernetes, detail=self.detail, knobs=_KNOBS
+            cluster.topology, kubernetes=self.kubernetes, detail=self.detail, knobs=knobs
         )
         cluster = attrs.evolve(cluster, topology=topology)
         lifecycle = self.lifecycle.taken_in(intake, self._take_in)
-        assumptions = Assumptions.parse(self.assume, release)
         installation = Installation(release, cluster, assumptions, lifecycle=lifecycle)
         if not self.images:
             return installation
@@ -360,7 +357,6 @@ def _untested_workloads(
     trial: Trial, findings: Sequence[Finding], events: Collection[str]
 ) -> Iterator[Notice]:
     release = trial.installation.release
-    is_stuck = any(i.stuck for _, run in trial.runs for i in run.values() if i.event == DRAIN_ALL)
     for workload in release.workloads:
         label, row = workload.label, trial.row(workload.label)
         if label in trial.down:
@@ -380,17 +376,6 @@ def _untested_workloads(
         elif "bad-rollout" in events and "bad-rollout" not in row and workload.rolls_out:
             text = f"{label} had no bad rollout: without a probe or a Service, nothing notices one"
             yield Notice("workload-not-tested", text, workload=label, reason="bad-rollout")
-        is_unprotected = workload.kind != "DaemonSet" and not release.budgets_of(workload)
-        if is_unprotected and DRAIN_ALL in row and not (row[DRAIN_ALL].outage_s or is_stuck):
-            meant = meant_budget(release, workload)
-            text = (
-                f"{label} has no PodDisruptionBudget, and survived drain-all only because its "
-                "pods started faster than the nodes were drained"
-            ) + (f": {budget_miss(meant, workload)}" if meant else "")
-            yield Notice("survived-by-timing", text, workload=label)
-        if DRAIN_ALL in row and row[DRAIN_ALL].stuck and release.workloads[1:]:
-            text = f"drain-all got stuck at {label}, so the other workloads saw only a part of it"
-            yield Notice("drain-incomplete", text, workload=label)
 
 
 def _unused_images(installation: Installation) -> Iterator[Notice]:
@@ -400,12 +385,3 @@ def _unused_images(installation: Installation) -> Iterator[Notice]:
     if simulated := [name for name in names if not installation.is_real(name)]:
         text = f"--images lacks {listed(simulated)}, so these containers were simulated"
         yield Notice("containers-simulated", text)
-
-
-def _regressions(trial: Trial, baseline: Baseline) -> Iterator[tuple[tuple[str, str], str]]:
-    release = trial.installation.release
-    for workload in release.workloads:
-        former = baseline.label_of(release, workload)
-        for event, impact in trial.row(workload.label).items():
-            if text := baseline.regression(former, impact):
-                yield (workload.label, event), text

@@ -62,7 +62,7 @@ def test_only_an_outage_that_ends_leaves_a_quiet_rest_of_its_minute(unending, sh
 @pytest.mark.slow
 def test_a_single_pod_is_away_for_its_start_in_a_drain_and_six_minutes_after_a_loss(single):
     row = single.trial.row("web")
-    assert 5 <= row["drain"].outage_s <= 15  # 10 s to start and a pull, less the 5 s of its hook
+    assert 5 <= row["drain"].outage_s <= 15  # its replacement needs 10 s to start
     assert 350 <= row["node-loss"].outage_s <= 380
     assert row["node-loss"].lost_share() == 1
     assert (row["control-plane"].outage_s, row["control-plane"].lost) == (0, 0)
@@ -120,19 +120,6 @@ def test_the_outage_of_a_dependency_is_one_finding_with_its_dependents():
     (finding,) = result.findings
     assert (finding.workload, finding.dependents) == ("shop-db", ["shop"])
     assert result.trial.row("shop")["drain"].outage_s == finding.impacts[0].outage_s
-
-
-@pytest.mark.slow
-@pytest.mark.reports("drain-incomplete")
-def test_a_finding_that_a_blocked_upgrade_has_hidden_is_reported():
-    blocking = MISTAKES["budget_needs_all_pods"].objects(name="blocking")
-    hidden = MISTAKES["budget_for_other_pods"].objects(name="hidden")
-    result = run([*blocking, *hidden], events=("upgrade",), fixes=True)
-    assert [(f.workload, f.was_hidden) for f in result.findings] == [
-        ("blocking", False),
-        ("hidden", True),
-    ]
-    assert any("drain-all got stuck at blocking" in warning for warning in result.warnings)
 
 
 @pytest.mark.slow
@@ -262,13 +249,11 @@ def test_an_undeclared_port_that_an_argument_names_is_assumed_to_be_open():
 
 
 @pytest.mark.slow
-@pytest.mark.reports("survived-by-timing")
-def test_a_workload_without_a_budget_that_survives_by_its_speed_gets_a_warning():
+def test_a_workload_without_a_budget_does_not_survive_by_its_speed():
     web = Web()
     web.spec["replicas"] = 6
     result = run(web.objects[:2], events=("upgrade",), assume=["start=0s"])
-    assert result.findings == ()
-    assert any("survived drain-all only because" in warning for warning in result.warnings)
+    assert [finding.cause for finding in result.findings] == ["no-budget"]
 
 
 @pytest.mark.slow

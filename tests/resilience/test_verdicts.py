@@ -305,12 +305,21 @@ def test_a_known_finding_excuses_only_by_its_cause_and_no_permanent_outage(
     fail_on, value, unending, verdict
 ):
     objects = MISTAKES["single_replica"].objects()
-    trial = {"impact": attrs.evolve(OUTAGE, event="drain", nodes=("n1",), unending=unending)}
+    impact = attrs.evolve(OUTAGE, event="drain", nodes=("n1",), seconds=OUTAGE.seconds * 10)
+    trial = {"impact": attrs.evolve(impact, unending=unending)}
     baseline = Baseline.parse(json.dumps(check(objects, trial=trial).as_json()), "")
     baseline = attrs.evolve(baseline, cells={("web", "drain"): (0, 0, False)})
     result = check(objects, trial=trial, baseline=baseline, accept=[value], fail_on=fail_on)
     assert [finding.cause for finding in result.findings] == ["too-few-replicas"]
     assert result.judgement.verdict == verdict
+
+
+def test_a_second_of_outage_with_a_known_cause_is_no_regression():
+    objects = MISTAKES["single_replica"].objects()
+    trial = {"impact": attrs.evolve(OUTAGE, event="drain", nodes=("n1",))}
+    baseline = Baseline.parse(json.dumps(check(objects, trial=trial).as_json()), "")
+    baseline = attrs.evolve(baseline, cells={("web", "drain"): (0, 0, False)})
+    assert check(objects, trial=trial, baseline=baseline).regressions == {}
 
 
 @pytest.mark.parametrize("interrupt", [KeyboardInterrupt, TimeUp])

@@ -102,15 +102,20 @@ def is_mistake(
     Whoever asks for one replica accepts that it is away at times. Whoever asks for several does not
     want them to go down together, but may have a cluster without zones.
     """
-    if cause is Cause.NO_BUDGET and meant_budget(release, workload):
-        return True
-    if cause is Cause.NOT_SPREAD and meant_spreading(release, workload):
+    if is_near_miss(cause, release, workload):
         return True
     if severity is not Severity.OUTAGE:
         return severity is Severity.BROKEN
     if cause is Cause.NOT_SPREAD and spreads_over(workload, HOSTNAME):
         return any(impact.event != "zone-loss" for impact in impacts)
     return workload.replicas > 1 and cause not in CHOICES
+
+
+def is_near_miss(cause: Cause, release: Release, workload: Workload) -> bool:
+    """Return whether a rule was meant to prevent a cause, and misses the workload's pods."""
+    if cause is Cause.NO_BUDGET:
+        return meant_budget(release, workload) is not None
+    return cause is Cause.NOT_SPREAD and meant_spreading(release, workload) is not None
 
 
 def unprobed_containers(installation: Installation, workload: Workload) -> dict[str, int]:

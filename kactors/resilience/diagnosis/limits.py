@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from math import inf, sqrt
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import attrs
 
@@ -13,10 +13,18 @@ from kactors.resilience.inputs.lifecycle import ROLLOUT, UPGRADE
 from kactors.resilience.inputs.release import Identity, Release, ServicePort, Workload, identity_of
 from kactors.resilience.runs.events import ALL_EVENTS, CHANGES
 from kactors.resilience.runs.impact import Impact
-from kactors.resilience.terms import MISTAKE, Cause, Diagnosis, Severity, event_key, event_name
+from kactors.resilience.terms import (
+    DRAIN_ALL,
+    MISTAKE,
+    Cause,
+    Diagnosis,
+    Severity,
+    event_key,
+    event_name,
+)
 from kactors.scenario.errors import InvalidScenario
 
-#: Between two seeds, an outage differs by an image pull and a probe's period, and the share of
+#: Between two seeds, an outage differs by the periods of probes and controllers, and the share of
 #: lost calls by the luck of the calls in a minute. Smaller differences are not regressions.
 _OUTAGE_FACTOR: Final = 1.25
 _OUTAGE_SLACK_S: Final = 20
@@ -93,6 +101,38 @@ def _parse(
     return limits
 
 
+class Cell(NamedTuple):
+    """A cell of a baseline; without calls its share is infinite, so that no later one is worse."""
+
+    outage_s: float
+    share: float
+    is_stuck: bool
+
+    @property
+    def had_calls(self) -> bool:
+        """Whether clients called the workload."""
+        return self.share < inf
+
+    def compared_with(self, impact: Impact) -> str:
+        """Return how an impact is worse; empty if it is not."""
+        # A version that never becomes ready may have been harmless only as no rollout went on.
+        has_ended = not (impact.stuck or impact.unending)
+        if self.is_stuck and (has_ended or impact.event == "bad-rollout"):
+            return ""
+        if impact.stuck and not self.is_stuck:
+            return "it no longer ends"
+        longest_s = self.outage_s and self.outage_s * _OUTAGE_FACTOR + _OUTAGE_SLACK_S
+        if impact.event == DRAIN_ALL and self.outage_s:
+            # Other workloads set the pace of the drains, and so how often they strike this one.
+            longest_s = max(longest_s, impact.outage_s)
+        if impact.full_outage_s > longest_s:
+            now = "does not end" if impact.unending else f"lasts {impact.outage_s} s"
+            return f"the outage {now}, and was {self.outage_s:g} s"
+        if not self.outage_s and _loses_more(impact, self.share):
+            return f"{impact.lost_share():.1%} of the calls are lost, and it was {self.share:.1%}"
+        return ""
+
+
 @attrs.frozen
 class Baseline:
     """The findings and the table of an earlier result.
@@ -103,12 +143,14 @@ class Baseline:
         cells: the outage and the share of lost calls, and whether the event was stuck.
         services: the Services and ports that were called, each with the label of its workload.
         mistakes: the events of the findings that were mistakes of the release itself.
+        untested: the labels of the workloads that did not come up, or had no controller.
     """
 
     findings: Mapping[tuple[str, str, str | None], tuple[Severity, float]]
     cells: Mapping[Scope, tuple[float, float, bool]]
     services: Mapping[tuple[Identity, int], str] = attrs.field(factory=dict)
     mistakes: Mapping[tuple[str, str, str | None], frozenset[str]] = attrs.field(factory=dict)
+    untested: frozenset[str] = frozenset()
 
     @classmethod
     def parse(cls, text: str | bytes, name: str) -> "Baseline":
@@ -143,11 +185,12 @@ class Baseline:
                 for key, entry in entries.items()
                 if entry.get("category", MISTAKE) == MISTAKE and not entry.get("hidden")
             }
+            untested = frozenset(w["name"] for w in document["workloads"] if _was_untested(w))
         except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
             raise InvalidScenario(
                 f"{name} is not a result of `kactors run PATH --json FILE` for manifests"
             ) from None
-        return cls(findings, cells, services, mistakes)
+        return cls(findings, cells, services, mistakes, untested)
 
     def lost_services(self, release: Release) -> Iterator[Diagnosis]:
         """Yield the Services that were called, and that get no calls in a release."""
@@ -181,30 +224,40 @@ class Baseline:
         return events is not None and not (breaks_upgrade and events.isdisjoint((ROLLOUT, UPGRADE)))
 
     def label_of(self, release: Release, workload: Workload) -> str:
-        """Return the label that a workload had; a renamed one is followed through its Service."""
-        if any(label == workload.label for label, _ in self.cells):
+        """Return the label that a workload had.
+
+        A renamed one is followed through its Service, or as the only new one without any.
+        """
+        labels = {label for label, _ in self.cells} | self.untested
+        if workload.label in labels:
             return workload.label
-        present = {other.label for other in release.workloads}
-        former = (self.services.get(_key_of(p)) for p in release.ports_of(workload))
-        return next((label for label in former if label and label not in present), workload.label)
+        gone = labels - {other.label for other in release.workloads}
+        former = [self.services.get(_key_of(port), "") for port in release.ports_of(workload)]
+        new = [w for w in release.workloads if w.label not in labels and not release.ports_of(w)]
+        if new == [workload] and len(uncalled := gone - {*self.services.values()}) == 1:
+            former += uncalled
+        return next((label for label in former if label in gone), workload.label)
+
+    def cell_like(self, label: str, event: str) -> Cell | None:
+        """Return the cell with which to compare an event, even one that the baseline lacks."""
+        own, rollout = self.cells.get((label, event)), self.cells.get((label, ROLLOUT))
+        if rollout and event in CHANGES:  # the baseline's upgrade may have replaced no pod
+            outage_s, share, is_stuck = own or rollout
+            return Cell(max(outage_s, rollout[0]), max(share, rollout[1]), is_stuck or rollout[2])
+        if own and rollout and event == "bad-rollout":
+            return Cell(*own[:2], is_stuck=rollout[2])
+        return Cell(*own) if own else None
 
     def regression(self, label: str, impact: Impact) -> str:
         """Return how an impact is worse than before; empty if it is not, or is new."""
-        if (label, impact.event) not in self.cells:
-            return ""
-        outage_s, share, was_stuck = self.cells[label, impact.event]
-        # The baseline's upgrade may have replaced no pod.
-        if impact.event in CHANGES and (cell := self.cells.get((label, ROLLOUT))):
-            outage_s, share = max(outage_s, cell[0]), max(share, cell[1])
-            was_stuck = was_stuck or cell[2]
-        if impact.stuck and not was_stuck:
-            return "it no longer ends"
-        if impact.full_outage_s > (outage_s and outage_s * _OUTAGE_FACTOR + _OUTAGE_SLACK_S):
-            now = "does not end" if impact.unending else f"lasts {impact.outage_s} s"
-            return f"the outage {now}, and was {outage_s:g} s"
-        if not outage_s and _loses_more(impact, share):
-            return f"{impact.lost_share():.1%} of the calls are lost, and it was {share:.1%}"
-        return ""
+        cell = self.cell_like(label, impact.event)
+        return cell.compared_with(impact) if cell and (label, impact.event) in self.cells else ""
+
+
+def _was_untested(workload: Any) -> bool:
+    kind = workload.get("kind")
+    has_pods = kind == "DaemonSet" or workload.get("replicas")
+    return kind == "Pod" or bool(has_pods and not workload["events"])
 
 
 def _key_of(port: ServicePort) -> tuple[Identity, int]:
@@ -222,6 +275,5 @@ def _loses_more(impact: Impact, earlier: float) -> bool:
 
 def _parse_cell(cell: Any) -> tuple[float, float, bool]:
     outage_s = inf if cell["unending"] else float(cell["outage_s"])
-    # Without calls there was no share, so that no later one is worse.
     share = inf if cell.get("calls") == 0 else float(cell["lost_share"])
     return outage_s, share, bool(cell["stuck"])

@@ -41,6 +41,9 @@ def learn(redactor: Redactor, objects: Iterable[Object]) -> None:
 
 def mask_trial(redactor: Redactor, trial: Trial) -> None:
     """Mask what the cluster has said about the workloads."""
+    # A variable may have the name of a pod or a zone as its value, which does not make it secret.
+    zones = (node.zone for node in trial.installation.cluster.nodes)
+    redactor.add([{"name": name} for name in {*trial.names, *zones}])
 
     def masked(impact: Impact) -> Impact:
         chain = tuple(attrs.evolve(link, text=redactor.mask(link.text)) for link in impact.chain)

@@ -105,6 +105,19 @@ class Assumptions:
         """Return the traits of a workload."""
         return self.traits.get(workload.label, Traits())
 
+    @property
+    def knobs(self) -> dict[str, Any]:
+        """The settings of the cluster that keep names, neighbours and luck out of the results."""
+        unscored = "ImageLocality"  # the size of a simulated image follows from its name
+        if all(traits.placement == "unlucky" for traits in self.traits.values()):
+            unscored += " NodeResourcesFit NodeResourcesBalancedAllocation"
+        return {
+            "scheduler.unscored": unscored,
+            # A real one waits up to a second, depending on when any other Service has changed.
+            "kube-proxy.min_sync_seconds": 0.0,
+            "kube-proxy.lag_seconds": 1.0,
+        }
+
     def sentences(self, simulated: Iterable[Workload]) -> Iterator[str]:
         """Yield the assumptions for people, each with the option that changes it.
 
@@ -122,7 +135,7 @@ class Assumptions:
         sentences = {}
         if starts:
             start, stop = _by_value(starts, "{:g} s"), _by_value(stops, "{:g} s")
-            sentences["start=30s"] = f"Containers listen {start} after they start"
+            sentences["start=30s"] = f"Containers listen {start} after they start, pulls included"
             sentences["stop=5s"] = f"They accept connections for {stop} after SIGTERM"
         sentences["NAME.quorum=2"] = f"The number of pods needed is {_by_value(quorums, '{}')}"
         sentences["NAME.needs=OTHER"] = "; ".join(needs) or "No workload needs another one"

@@ -120,9 +120,7 @@ def events_for(
     worst_nodes = _worst_places(placement)
     for node in worst_nodes:
         yield plan.event("drain", node, steps=[Drain(node, at_s=BEGIN_S, patience_s=_LONGEST_S)])
-    # Nodes with pods of the same workload follow each other, which leaves its pods the least time.
-    order = dict.fromkeys([node for nodes in placement.values() for node in nodes] + list(zones))
-    yield plan.event("upgrade", steps=[DrainInTurn(order, at_s=BEGIN_S, patience_s=_LONGEST_S)])
+    yield plan.event("upgrade", steps=[DrainInTurn(zones, at_s=BEGIN_S, patience_s=_LONGEST_S)])
     for node in worst_nodes:
         yield plan.event("node-loss", node, hosts=(node,))
     by_zone = {label: [zones[node] for node in nodes] for label, nodes in placement.items()}

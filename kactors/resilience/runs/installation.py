@@ -27,6 +27,7 @@ from kactors.resilience.inputs.release import (
     template_of,
     usual_key,
 )
+from kactors.resilience.inputs.rollouts import retarget
 from kactors.resilience.inputs.sync_rules import deployer_assumptions
 from kactors.resilience.inputs.webhooks import KINDS, Webhook, all_webhooks, webhooks_of
 from kactors.resilience.runs.assumptions import HOOK_S, Assumptions
@@ -46,7 +47,7 @@ WORKLOAD: Final = "kactors.dev/workload"
 _NEEDS_SOFTWARE: Final = ("readinessGates", "schedulingGates", "resourceClaims", "schedulerName")
 _SLEEP: Final = re.compile(r"\bsleep +['\"]?(\d+(?:\.\d+)?[smh]?)")
 _ANNOTATION_NAME_MAX: Final = 63
-#: The longest pull of a simulated image, and more than the start of a real program usually takes.
+#: More than a node takes to pull and create a container, and a real program usually to start.
 _PULL_S: Final = 7
 _PROGRAM_START_S: Final = 90
 _HELM_TIMEOUT_S: Final = 300
@@ -54,6 +55,9 @@ _HELM_TIMEOUT_S: Final = 300
 _SPARE_S: Final = 120
 #: Below any limit that a real container could live with.
 _MEMORY_BYTES: Final = "1000000"
+#: Otherwise a pull would last as long as the image's name says, and delay those of other workloads.
+#: With 0, nodes would also have the images that a pod forbids them to pull.
+_QUICK_PULL: Final = {f"{PREFIX}pull-seconds": "0.01"}
 
 
 @attrs.frozen(eq=False, slots=False)
@@ -155,6 +159,8 @@ class Installation:
         if obj["kind"] == "NetworkPolicy":
             return with_test_clients(obj)
         copy: Object = deep_copy(obj)
+        if obj["kind"] == "HorizontalPodAutoscaler":
+            retarget(copy, self.release.objects)
         if obj["kind"] in KINDS:
             hooks = list(filter(self._is_called, webhooks_of(self.release, copy)))
             copy["webhooks"] = [hook.spec for hook in hooks]
@@ -295,12 +301,12 @@ class Installation:
                 new_port = {"containerPort": number, "protocol": port.protocol}
                 declared += [] if new_port in declared else [new_port]
         if workload not in self.release.workloads:
-            memory = {f"{PREFIX}memory-bytes": _MEMORY_BYTES}
-            put(template, memory | annotations_of(template), "metadata", "annotations")
+            usual = {f"{PREFIX}memory-bytes": _MEMORY_BYTES, **_QUICK_PULL}
+            put(template, usual | annotations_of(template), "metadata", "annotations")
             if workload in self._cron_jobs:
                 manifest["spec"]["suspend"] = True  # its schedule would only make runs differ
             return manifest
-        annotations = self._behaviour(workload) | annotations_of(template)
+        annotations = self._behaviour(workload) | _QUICK_PULL | annotations_of(template)
         put(template, annotations | {WORKLOAD: workload.label}, "metadata", "annotations")
         if preferences := self._unlucky_preferences(workload):
             path = ("affinity", "nodeAffinity", PREFERRED)

@@ -24,7 +24,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field
 from kactors.api.pods import is_terminal
 from kactors.client.resources import JSON_PATCH
-from kactors.cluster.traffic import Call, CallOutcome, Traffic
+from kactors.cluster.traffic import Call, CallOutcome
 from kactors.controllers.pods import node_of
 from kactors.controllers.taint_eviction import tolerated_for
 from kactors.faults.injector import Injector
@@ -45,6 +45,8 @@ from kactors.resilience.runs.events import (
 )
 from kactors.resilience.runs.impact import Impact, Second, WaitReason
 from kactors.resilience.runs.installation import WORKLOAD, Installation
+from kactors.resilience.runs.slow_starts import SlowStarts
+from kactors.resilience.runs.steady_calls import SteadyCalls
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.script.helm import HelmUpgrade
@@ -126,7 +128,7 @@ class Observation:
         self._last_serving: dict[str, set[str]] = {}
         self._handovers: dict[str, set[int]] = {label: set() for label in self._ports}
         self._calls: dict[str, list[tuple[float, Call]]] = {label: [] for label in self._ports}
-        self._traffic: list[tuple[Traffic, list[str]]] = []
+        self._traffic: list[tuple[SteadyCalls, list[str]]] = []
         #: The latest state of every pod so far by its uid and by its address, and when it was told
         #: to stop.
         self._known = {
@@ -137,11 +139,12 @@ class Observation:
         #: The first second at whose end each pod served, by its uid.
         self._has_served = dict.fromkeys(self._was_ready, -inf)
         self._progress_s: float = BEGIN_S
+        #: The impact on each workload that has blocked a drain, at the moment of giving up on it.
+        self._blocking: dict[str, Impact] = {}
 
     def run(self) -> dict[str, Impact]:
         """Run the event until it is over or stuck; return the impact on each tested workload."""
         environment, scenario = self._environment, self._event.scenario
-        environment.part(scenario, environment.seed)
         environment.truth.on_change.append(self._note_change)
         self._start_clients()
         injector = Injector(environment.target(), scenario.plan)
@@ -149,13 +152,18 @@ class Observation:
         injector.start()
         environment.admin.start(scenario.script)
         limit_s = scenario.chaos_s + (_CAUGHT_UP_S if self._event.kind == "control-plane" else -1)
+        is_drain = self._event.kind in DRAINS
+        starts = SlowStarts(environment, self._installation.release) if is_drain else None
         over_for_s = 0
         while over_for_s < _AFTERMATH_S and environment.clock.now_s < limit_s:
             environment.second()
             self._sample()
+            if starts:
+                starts.update(self._pods, self._down())
+                self._pass_blocking_pods()
             over_for_s = over_for_s + 1 if self._is_over() else 0
         tested = [workload for workload in self._workloads if workload.label in self._event.tested]
-        impacts = {workload.label: self._impact_on(workload) for workload in tested}
+        impacts = {w.label: self._blocking.get(w.label) or self._impact_on(w) for w in tested}
         for label in self._roll_back(tested) if self._event.kind == "bad-rollout" else ():
             impacts[label] = attrs.evolve(impacts[label], stays_broken=True)
         return impacts
@@ -198,7 +206,8 @@ class Observation:
             name = f"{calls.service}.svc.cluster.local." if address == "None" else address
             target = attrs.evolve(calls.target, name=name)
             traffic = self._environment.cluster.add_traffic(target, calls.hosts)
-            self._traffic.append((traffic, behind[calls.service, calls.port, calls.protocol]))
+            steady = SteadyCalls(traffic, calls, self._environment.truth)
+            self._traffic.append((steady, behind[calls.service, calls.port, calls.protocol]))
 
     def _note_change(self, change: Change) -> None:
         pod = change.after or change.before or {}
@@ -232,14 +241,16 @@ class Observation:
             counts.append(len(serving))
             for uid in serving:
                 self._has_served.setdefault(uid, environment.clock.now_s)
+        healthy = set[str]().union(*self._last_serving.values()).difference(self._stopped_s)
+        if self._installation.images:  # a real program may fail any call
+            healthy.clear()
         zero_s = environment.world.time - environment.clock.now_s
         for traffic, labels in self._traffic:
-            while traffic.latest:
-                call = traffic.latest.popleft()
+            for began_s, call in traffic.take(healthy):
                 called = annotations_of(self._pod_of(call) or {}).get(WORKLOAD, "")
                 for owner in [called] if called in labels else labels:
                     if owner in self._calls:  # the upgrade before may have left it no pod
-                        self._calls[owner].append((call.began_s - zero_s, call))
+                        self._calls[owner].append((began_s - zero_s, call))
 
     def _is_cut_off(self, label: str, pod: Object) -> bool:
         """Return whether an upgrade that has failed halfway has left a pod without its Services."""
@@ -268,17 +279,46 @@ class Observation:
         pods = len(self._first_pods[workload.label])
         return min(pods, self._installation.assumptions.of(workload).needed(pods))
 
+    def _down(self) -> list[Workload]:
+        return [w for w in self._workloads if self._serving[w.label][-1] < self._needed(w)]
+
+    def _is_quiet(self) -> bool:
+        return self._environment.clock.now_s - self._progress_s > self._patience_s
+
+    def _pods_to_evict(self) -> list[Object]:
+        """Return the pods on cordoned nodes, other than those that drains have given up on."""
+        truth, spared = self._environment.truth, self._environment.admin.spared
+        nodes = truth.objects("nodes").values()
+        cordoned = [name_of(node) for node in nodes if node["spec"].get("unschedulable")]
+        pods = (pod for pod in truth.objects("pods").values() if node_of(pod) in cordoned)
+        return [pod for pod in pods if not is_being_deleted(pod) and uid_of(pod) not in spared]
+
+    def _pass_blocking_pods(self) -> None:
+        """Let a drain that is stuck go on without these pods, so that they hide no other impact."""
+        admin, release = self._environment.admin, self._installation.release
+        if not (admin.pending and self._is_quiet() and (pods := self._pods_to_evict())):
+            return
+        stuck = list(filter(self._why_stuck, self._workloads))
+        # Overlapping budgets cause an error, after which the other pods were not even tried.
+        if overlapping := [workload for workload in stuck if release.budgets_of(workload)[1:]]:
+            stuck, pods = overlapping, []
+        for workload in stuck:
+            self._blocking.setdefault(workload.label, self._impact_on(workload))
+            pods += self._pods[workload.label]
+        admin.spared.update(map(uid_of, pods))
+        self._progress_s = self._environment.clock.now_s
+
     # -- the end of the run ----------------------------------------------------------------
 
     def _is_over(self) -> bool:
         now_s, kind = self._environment.clock.now_s, self._event.kind
-        down = [w for w in self._workloads if self._serving[w.label][-1] < self._needed(w)]
+        down = self._down()
         if kind == "control-plane":
             return now_s > BEGIN_S + CONTROL_PLANE_LOSS_S + _RESUMED_S and not down
         if self._has_helm and self._environment.admin.pending:
             self._progress_s = now_s  # Helm has its own timeouts
             return False
-        quiet = now_s - self._progress_s > self._patience_s
+        quiet = self._is_quiet()
         if kind in LOSSES:
             is_hopeless = quiet and not any(map(self._may_recover, down))
             return now_s > BEGIN_S + NOTICED_S + 10 and (not down or is_hopeless)
@@ -338,9 +378,8 @@ class Observation:
             return reason or "its old pods are not replaced"
         is_draining = self._event.kind in DRAINS and environment.admin.pending
         if is_draining and workload.kind != "DaemonSet":
-            nodes = environment.truth.objects("nodes").values()
-            cordoned = [name_of(node) for node in nodes if node["spec"].get("unschedulable")]
-            if any(node_of(pod) in cordoned and not is_being_deleted(pod) for pod in pods):
+            left = set(map(uid_of, self._pods_to_evict()))
+            if not left.isdisjoint(map(uid_of, pods)):
                 return "its pod is not evicted" + (
                     f", as another one is not ready: {reason}" if reason else ""
                 )

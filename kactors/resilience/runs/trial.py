@@ -12,6 +12,7 @@ from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.controllers.pods import node_of
 from kactors.evidence.notice import Notice
+from kactors.faults import disk as _disk  # noqa: F401 - or each copy with a fault would load it
 from kactors.forks.forked_process import Death, in_copies
 from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.lifecycle import ROLLOUT
@@ -33,6 +34,7 @@ from kactors.resilience.runs.real_programs import Program
 from kactors.resilience.runs.shortcuts import spare_nodes, with_shortcuts
 from kactors.resilience.runs.upgrades import Upgrade, upgraded
 from kactors.resilience.terms import INSTALL
+from kactors.runtime.sim.huge_pages import keep_small_pages
 from kactors.safe_output import printable
 from kactors.scenario.manifest_files import keys_of, versions_defined_by
 from kactors.scenario.runner.convergence import unsettled
@@ -47,6 +49,8 @@ from kactors.scenario.why.unready import not_created, reason_of
 from kactors.search.user_code import users_line
 
 _LOG_LINES: Final = 5
+#: The resources whose objects findings name, although the manifests do not.
+_GENERATED: Final = ("pods", "replicasets", "persistentvolumeclaims", "persistentvolumes", "nodes")
 
 Progress = Callable[[str], bool]
 """Receives the present activity; returns whether Ctrl-C or the time limit has ended the command."""
@@ -67,6 +71,7 @@ class Trial:
         lost: a sentence for each run whose process has died twice.
         cut_off: a sentence for each run that was under way when the trial was ended.
         failures: each reason for which Helm has failed, with its event.
+        names: those that the cluster has given to pods, PVCs, nodes and the like.
         is_complete: whether all events that were asked for were run.
     """
 
@@ -81,6 +86,7 @@ class Trial:
     lost: list[Notice] = attrs.field(factory=list)
     cut_off: list[Notice] = attrs.field(factory=list)
     failures: list[tuple[str, Failure]] = attrs.field(factory=list)
+    names: set[str] = attrs.field(factory=set)
     is_complete: bool = False
 
     @property
@@ -202,6 +208,7 @@ def _run_events(trial: Trial, seed: int, processes: int, progress: Progress) -> 
             else:
                 trial.runs.append((event, result.impacts))
                 trial.warnings += result.warnings
+                trial.names.update(result.names)
                 trial.failures += [(event.kind, failure) for failure in result.failures]
         return len(trial.runs) - before == len(events)
 
@@ -216,6 +223,7 @@ def _run_events(trial: Trial, seed: int, processes: int, progress: Progress) -> 
         refused = _refused_objects(environment)
         trial.failures += [(INSTALL, failure) for failure in _failures_in(environment)]
         placement = _placement(environment, trial)
+        trial.names.update(_names_in(environment))
         planned = events_for(installation, placement, refused)
         events = [event for event in planned if event.kind in kinds and placement]
         trial.is_complete = run(environment, installation, events)
@@ -243,6 +251,7 @@ def _installed(
         environment.come_up()
         if not environment.is_up:
             environment.begin_unsettled()
+        environment.part(scenario, seed)  # once, and not in each copy
         yield environment
 
 
@@ -270,6 +279,10 @@ def _changes(environment: RunEnvironment, upgrade: Upgrade, trial: Trial) -> Ite
                 labels.append(new.label)
     planned = changes_for(upgrade, labels, _refused_objects(environment))
     return (event for event in planned if event.kind in trial.kinds)
+
+
+def _names_in(environment: RunEnvironment) -> list[str]:
+    return [name for kind in _GENERATED for _, name in environment.records.names(kind)]
 
 
 def _refused_objects(environment: RunEnvironment) -> Refused:
@@ -359,11 +372,13 @@ class _Observed(NamedTuple):
     impacts: dict[str, Impact]
     warnings: tuple[Notice, ...]
     failures: Sequence[Failure] = ()
+    names: Sequence[str] = ()
 
 
 def _observe(
     environment: RunEnvironment, installation: Installation, event: Event
 ) -> _Observed | Death:
+    keep_small_pages()
     results: list[_Observed] = []
     with environment.bugs_found():
         environment.admin.helm_failures.clear()
@@ -374,7 +389,8 @@ def _observe(
             results.append(_Observed({}, (warning,)))
         else:
             impacts = Observation(environment, installation, event).run()
-            results.append(_Observed(impacts, environment.limits_met, _failures_in(environment)))
+            failures, names = _failures_in(environment), _names_in(environment)
+            results.append(_Observed(impacts, environment.limits_met, failures, names))
     if results:
         return results[0]
     return Death(f"hit a bug in kactors: {environment.violations[-1].text}")
