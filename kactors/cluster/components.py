@@ -275,7 +275,7 @@ def controllers(blueprint: Blueprint) -> Mapping[str, Kind]:
 
     class Tuned(NodeLifecycleController):
         grace, rates = chosen.grace, chosen.rates
-        monitor_period = chosen.monitor_period
+        monitor_period, spared_nodes = chosen.monitor_period, blueprint.spared_nodes
 
     endpoint_times = blueprint.configured("endpoints", EndpointTimes)
 
@@ -421,6 +421,7 @@ def kubelet(
         pod_cidr="" if in_cloud else ",".join(pod_cidrs(blueprint.topology, number)),
         second_ip="".join(machine.node_ips[1:]),
         timing=blueprint.timing,
+        spared_nodes=blueprint.spared_nodes,
         taints=tuple(
             {"key": key, "value": value, "effect": effect} for key, value, effect in pool.taints
         ),

@@ -96,6 +96,8 @@ class Blueprint:
         tokens: the tokens of programs on simulated hosts, by host, for those whose clients send
             none.
         on_unstored_event: called with each Event that a lean topology keeps out of the store.
+        spared_nodes: the nodes that no fault will strike. To save time they send no heartbeats,
+            and count as alive. Nodes can be added during a run, but not removed.
         shared_store: the store of all members of etcd, if they are not to replicate their own.
         is_down: returns whether a simulated host is off; None in a live cluster.
     """
@@ -118,6 +120,7 @@ class Blueprint:
     on_unstored_event: list[Callable[[Object], None]] = attrs.field(
         factory=list, eq=False, kw_only=True
     )
+    spared_nodes: set[str] = attrs.field(factory=set, eq=False, kw_only=True)
     shared_store: "SharedStore | None" = attrs.field(default=None, eq=False, kw_only=True)
     is_down: Callable[[str], bool] | None = attrs.field(default=None, eq=False, kw_only=True)
 

@@ -165,7 +165,8 @@ class Topology:
             control plane node, at which it does.
         ip_families: families of the addresses of nodes, pods and Services: IPv4, IPv6, or both,
             the main one first.
-        master_machine: the cores and the memory of each simulated control plane node.
+        master_machine: the cores and the memory of each simulated control plane node; None if
+            its work is to cost nothing, which is quicker to simulate.
         stands_for: how many objects each object of a resource stands for in the cost of lists and
             caches. With ``{"pods": 500}``, ten pods load the API servers like 5,000.
         detail: the level of detail in the simulated world. ``exact`` sends every message. ``fast``
@@ -191,7 +192,7 @@ class Topology:
     etcd_clients: bool | tuple[str, ...] = False
     ip_families: tuple[str, ...] = attrs.field(default=FAMILIES[:1], converter=_to_ip_families)
     kubernetes: str = attrs.Factory(_newest_release)
-    master_machine: Machine = attrs.field(default=Machine())
+    master_machine: Machine | None = attrs.field(default=Machine())
     stands_for: tuple[tuple[str, int], ...] = attrs.field(factory=dict, converter=_as_sorted_pairs)
     detail: str = attrs.field(default=EXACT)
     lean: bool = attrs.field(default=False)
@@ -208,7 +209,7 @@ class Topology:
 
     @master_machine.validator
     def _check_machine(self, _: object, machine: object) -> None:
-        if not isinstance(machine, Machine):
+        if not isinstance(machine, Machine | None):
             raise InvalidTopology(
                 f"master_machine is {machine!r}: give Machine(cores=8, memory_gib=32) or similar"
             )

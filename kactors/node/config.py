@@ -1,6 +1,6 @@
 """The configuration of one node."""
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Final
 
 import attrs
@@ -53,6 +53,7 @@ class KubeletConfig:
             waited for.
         static_pods: manifests of pods that this node runs whether an apiserver knows them or not.
         timing: the speed at which sandboxes, containers and the kubelet itself start and stop.
+        spared_nodes: the nodes whose heartbeats nobody checks, and which so send none.
     """
 
     node: str
@@ -80,6 +81,7 @@ class KubeletConfig:
     static_pods: tuple[Object, ...] = ()
     second_ip: str = ""
     timing: Timing = attrs.field(factory=Timing)
+    spared_nodes: Container[str] = attrs.field(default=(), eq=False, repr=False)
 
     @property
     def node_ips(self) -> tuple[str, ...]:

@@ -228,10 +228,6 @@ class Kubelet(Actor):
         """Connect a client to a port of a pod."""
         await self._streams.forward(asked, out)
 
-    def renew_lease_rarely(self) -> None:
-        """Renew the Lease only once within its duration, which is enough while nothing fails."""
-        self._agent.renews_rarely = True
-
     @serves
     async def on_input(self, chunk: Input) -> Taken:
         """Forward input to a command or a port."""

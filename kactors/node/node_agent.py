@@ -58,7 +58,6 @@ class NodeAgent:
 
     Attributes:
         node: as it was last seen; ``None`` before it was registered.
-        renews_rarely: whether the Lease is renewed only once within its duration.
     """
 
     def __init__(
@@ -73,7 +72,6 @@ class NodeAgent:
         recorder: EventRecorder | None = None,
     ) -> None:
         self.registered = Event()
-        self.renews_rarely = False
         self._config = config
         self._nodes = client.resource("nodes")
         heartbeat = client.impatient(min(config.status_seconds, config.lease_seconds))
@@ -222,7 +220,7 @@ class NodeAgent:
 
     # -- the Lease -----------------------------------------------------------------------
 
-    async def keep_lease(self) -> NoReturn:
+    async def keep_lease(self) -> None:
         """Renew the Lease, four times within its duration.
 
         Source: ``JitterUntilWithContext`` with ``sync``.
@@ -230,12 +228,12 @@ class NodeAgent:
         await self.registered.wait()
         period = self._config.lease_seconds / _RENEWALS
         pauses = self._pauses(period, self._host.random("lease", self._config.node))
-        while True:
+        while self._config.node not in self._config.spared_nodes:
             if self._lease is None or not await self._renew():
                 created = await self._ensure_lease()
                 if not created:
                     await self._renew()
-            await sleep(next(pauses) * (_RENEWALS if self.renews_rarely else 1))
+            await sleep(next(pauses))
 
     def _pauses(self, period: float, random: Random) -> Iterator[float]:
         """Yield the pauses of a periodic loop, with jitter.

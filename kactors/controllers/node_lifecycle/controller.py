@@ -5,7 +5,7 @@ prevent new pods follow the conditions of each node at once; taints that evict p
 rate that the node's zone allows.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from contextlib import suppress
 from functools import partial
 from math import inf
@@ -77,6 +77,7 @@ class NodeLifecycleController(ObjectController):
         grace: the time after which silent nodes count as lost.
         monitor_period: seconds between two looks at all nodes; upstream's
             ``--node-monitor-period``.
+        spared_nodes: the nodes that count as alive without heartbeats.
         zones: the state of each zone.
 
     Source: kubernetes pkg/controller/nodelifecycle/node_lifecycle_controller.go.
@@ -87,6 +88,7 @@ class NodeLifecycleController(ObjectController):
     grace: ClassVar[Grace] = Grace()
     rates: ClassVar[EvictionRates] = EvictionRates()
     monitor_period: ClassVar[float] = 5.0
+    spared_nodes: ClassVar[Container[str]] = ()
 
     def setup(self) -> None:
         """Watch nodes, their Leases and their pods."""
@@ -200,6 +202,8 @@ class NodeLifecycleController(ObjectController):
     async def _look_at(self, node: Object) -> str:
         """Check one node; return its updated ready status."""
         name, now = name_of(node), current_time()
+        if name in self.spared_nodes:
+            return ready_status(node)
         lease = self.leases.get(name, LEASE_NAMESPACE)
         health = self._health[name] = observe(self._health.get(name), node, lease, now)
         before = ready_status(node)

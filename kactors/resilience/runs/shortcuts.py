@@ -11,7 +11,6 @@ import attrs
 
 from kactors.api.objects import Object
 from kactors.cluster.dns import node_local_dns_manifests
-from kactors.node.kubelet import Kubelet
 from kactors.resilience.inputs.release import Release
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -44,15 +43,16 @@ def with_shortcuts(scenario: Scenario, releases: Collection[Release]) -> Scenari
     if any(_may_refuse_leases(release.objects) for release in releases):
         return scenario
     knobs = dict(scenario.topology.knobs) | _QUIET_KNOBS
-    return attrs.evolve(scenario, topology=attrs.evolve(scenario.topology, knobs=knobs, lean=True))
+    # The size of the user's masters is unknown, and no finding is about their load.
+    topology = attrs.evolve(scenario.topology, knobs=knobs, lean=True, master_machine=None)
+    return attrs.evolve(scenario, topology=topology)
 
 
 def spare_nodes(environment: RunEnvironment, struck: Collection[str]) -> None:
-    """Let the nodes that an event does not strike send few heartbeats, if the cluster is lean."""
-    if environment.scenario.topology.lean:
-        for host, kubelet in environment.cluster.observer.of_kind(Kubelet):
-            if host not in struck:
-                kubelet.renew_lease_rarely()
+    """Let the nodes that an event does not strike send no heartbeats, if the cluster is lean."""
+    blueprint = environment.cluster.blueprint
+    if blueprint.topology.lean:
+        blueprint.spared_nodes.update({*blueprint.topology.node_names}.difference(struck))
 
 
 def _needs_dns(release: Release) -> bool:

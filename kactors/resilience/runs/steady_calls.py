@@ -19,21 +19,19 @@ from kactors.scenario.runner.ground_truth import Change, GroundTruth
 _SETTLED_S: Final = 3.0
 #: So many calls in a row must have had one outcome; two for each client.
 _ALIKE_MIN: Final = 12
+_ROUTING: Final = ("services", "networkpolicies")
 
 
 class SteadyCalls:
     """The calls to one port of a Service, with their lulls.
 
-    A lull needs endpoints that have not changed lately, and whose pods all serve and are not told
-    to stop. A Service without endpoints is steady, too.
+    A lull needs that the same pods have got the calls for a while, and that they all serve and are
+    not told to stop. A Service without endpoints is steady, too.
     """
 
     def __init__(self, traffic: Traffic, calls: Calls, truth: GroundTruth) -> None:
-        self._traffic, self._service = traffic, calls.service_key
+        self._traffic, self._service, self._truth = traffic, calls.service_key, truth
         self._spacing_s = calls.period_s / len(calls.hosts)
-        self._slices = {
-            uid_of(obj): obj for obj in truth.objects("endpointslices").values() if self._owns(obj)
-        }
         self._pods = self._called_pods()
         self._changed_s = traffic.now()
         #: The latest calls that were made, as long as they have had one outcome.
@@ -85,18 +83,23 @@ class SteadyCalls:
         return (namespace_of(endpoint_slice), name) == self._service
 
     def _called_pods(self) -> set[str]:
-        return {
-            field(endpoint, "targetRef", "uid", default="")
-            for obj in self._slices.values()
-            for endpoint in obj.get("endpoints") or ()
-            if any(field(endpoint, "conditions", state) for state in ("ready", "serving"))
-        }
+        """Return the uids of the pods to which any node may send calls."""
+        slices = filter(self._owns, self._truth.objects("endpointslices").values())
+        endpoints = [endpoint for obj in slices for endpoint in obj.get("endpoints") or ()]
+        called = [endpoint for endpoint in endpoints if field(endpoint, "conditions", "ready")]
+        service = self._truth.get("services", *self._service) or {}
+        if not called or field(service, "spec", "internalTrafficPolicy") == "Local":
+            # A node without a ready endpoint falls back on those that terminate.
+            called += [end for end in endpoints if field(end, "conditions", "serving")]
+        return {field(endpoint, "targetRef", "uid", default="") for endpoint in called}
 
     def _note_change(self, change: Change) -> None:
         obj = change.after or change.before or {}
         if change.resource == "endpointslices" and self._owns(obj):
-            self._slices[uid_of(obj)] = change.after or {}
-            self._pods = self._called_pods()
-            self._end_lull()
-        elif change.resource in {"services", "networkpolicies"} or uid_of(obj) in self._pods:
-            self._end_lull()
+            ports_before, ports = ((s or {}).get("ports") for s in (change.before, change.after))
+            if ports == ports_before and self._called_pods() == self._pods:
+                return
+        elif change.resource not in _ROUTING and uid_of(obj) not in self._pods:
+            return
+        self._pods = self._called_pods()
+        self._end_lull()

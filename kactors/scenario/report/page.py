@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from html import escape
 from typing import Final
 
+from kactors.cluster.topology import Machine
 from kactors.scenario.report.answer import answer_of, findings_of
 from kactors.scenario.report.axis import Axis, axis_row, overlay
 from kactors.scenario.report.lanes import (
@@ -78,7 +79,7 @@ def _chart_rows(outcome: Outcome, axis: Axis, stretches: Sequence[Stretch]) -> l
     rows += [heading("Hosts"), *host_rows(axis, timeline, masters)]
     rows += [heading("Leaders"), *leader_rows(axis, timeline)]
     rows += [heading("Cluster and clients"), *series_rows(axis, stretches)]
-    rows += load_rows(axis, stretches, timeline, scenario.topology.master_machine)
+    rows += load_rows(axis, stretches, timeline, scenario.topology.master_machine or Machine())
     return rows
 
 
