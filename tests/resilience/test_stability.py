@@ -12,7 +12,7 @@ from kactors.resilience.diagnosis.limits import Baseline
 from kactors.resilience.fixes.search import changed
 from kactors.resilience.inputs.lifecycle import Lifecycle
 from kactors.resilience.inputs.release import template_of
-from kactors.resilience.runs.events import ALL_EVENTS
+from kactors.resilience.runs.events import ALL_EVENTS, CHANGES
 from kactors.runtime.random import stream
 from kactors.scenario.stand_ins import is_stand_in
 from tests.resilience.releases import HOSTNAME, MISTAKES, Web, accepting
@@ -156,9 +156,12 @@ def with_fixes(result, count):
 
 def assert_fixes_are_no_regressions(objects, check, monkeypatch):
     before = check.run(deep_copy(objects))
-    assert before.fix_search.fixed[0].verified
+    first = before.fix_search.fixed[0]
+    assert first.verified
+    # No upgrade can give a PVC another access mode, so that fix is not verified with --from.
+    olds = [None] if first.cause == "one-disk" else usually([objects], nightly=[None, objects])
     counts = usually([1], nightly=sorted({1, len(before.fix_search.fixed)}))
-    for count, previous in product(counts, usually([objects], nightly=[None, objects])):
+    for count, previous in product(counts, olds):
         lifecycle = Lifecycle(previous=previous and tuple(previous))
         after = attrs.evolve(check, fixes=False, lifecycle=lifecycle, seed=1)
         trial = after.run(with_fixes(before, count)).trial
@@ -182,7 +185,7 @@ CONCEALING = {
 @small_cluster()
 def test_a_verified_fix_is_no_regression(name, monkeypatch):
     objects = CONCEALING.get(name) or MISTAKES[name].objects()
-    events = usually(("rollout", "bad-rollout", "drain", "helm-rollback"), nightly=(*ALL_EVENTS,))
+    events = usually(("rollout", "bad-rollout", "drain", *CHANGES), nightly=(*ALL_EVENTS,))
     check = Check(events=events, assume=MISTAKES[name].assume if name in MISTAKES else ())
     assert_fixes_are_no_regressions(objects, check, monkeypatch)
 

@@ -29,6 +29,8 @@ _CONCEALED_BY: Final = {
     Cause.STRATEGY: (*_CONCEALING, Cause.STRATEGY),  # it was a choice for a single replica
     **dict.fromkeys(_OF_CALLS, (*_CONCEALING, Cause.NOT_SPREAD, Cause.NO_BUDGET, Cause.STRATEGY)),
 }
+#: The advice that only repeats the caveat of the fix for ``multi-attach``.
+_RECREATE_WITH_HELM_4: Final = (Cause.REFUSED, Severity.ADVICE, "strategy")
 #: A known cause may lead to an outage of this length with one seed, and to none with another.
 _MARGINAL_S: Final = 2
 
@@ -57,6 +59,8 @@ def _was_concealed(
     if label in baseline.untested:
         breaks_helm = finding.diagnosis and finding.severity is Severity.BROKEN
         return not (breaks_helm or INSTALL in finding.events)
+    if (finding.cause, finding.severity, *finding.parts) == _RECREATE_WITH_HELM_4:
+        return baseline.knows((label, Cause.DISK_IN_ROLLOUT, ""), Severity.ADVICE)
     if finding.diagnosis or finding.severity is Severity.BROKEN:
         return False
     if is_near_miss(finding.cause, trial.installation.release, workload):
