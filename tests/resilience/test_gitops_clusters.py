@@ -118,6 +118,18 @@ def test_without_a_cluster_only_the_files_beside_a_helm_release_count(read):
         read("app/web.yaml")
     write({"app/source.yaml": source})
     assert named(read("app/web.yaml"), "Deployment")
+    write({"app/kustomization.yaml": {"resources": ["web.yaml"]}})
+    with pytest.raises(InvalidScenario, match=r"not taken from app/source\.yaml"):
+        read("app/web.yaml")
+
+
+def test_a_flux_instance_joins_the_folders_of_its_cluster(read):
+    instance = resource("FluxInstance", sync={"path": "clusters/prod"})
+    write(FLEET | {
+        "clusters/prod/apps.yaml": [], "clusters/prod/a/ks.yaml": FLEET["clusters/prod/apps.yaml"],
+        "instance.yaml": instance | {"apiVersion": "fluxcd.controlplane.io/v1"},
+    })  # fmt: skip
+    assert values_of(read("apps")) == {"replicas": 5}
 
 
 @pytest.mark.reports("cluster-not-found")

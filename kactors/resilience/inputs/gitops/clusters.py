@@ -6,6 +6,7 @@ Files only show which Kustomizations are worth building. Every object comes from
 import re
 from collections.abc import Collection, Iterator
 from contextlib import suppress
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Final
 
@@ -27,7 +28,7 @@ from kactors.scenario.manifest_files import read_source
 
 #: The kinds that decide which further folders belong to a cluster.
 _STRUCTURAL: Final = ("GitRepository", "ArtifactGenerator")
-_NAME: Final = re.compile(r"""name["']?: *["']?([\w.${}-]*\w)""")
+_NAME: Final = re.compile(r"""name["']?: *["']?((?:[\w.-]|\$\{.*?\})+)""")
 
 
 @attrs.define(eq=False)
@@ -148,8 +149,9 @@ def _kustomizations(manifests: list[Manifest]) -> list[Manifest]:
 def _files_with(repository: Repository, kind: str, name: str) -> set[Path]:
     """Return the files that may yield an object, also by a prefix, a patch or a variable."""
 
-    def may_become(other: str) -> bool:
-        return not name or other in name or name in other or "$" in other
+    def may_become(other: object) -> bool:
+        pattern = re.sub(r"\$\{.*?\}", "*", str(other))
+        return name in pattern or fnmatchcase(name, f"*{pattern}*")
 
     files = {m.origin.file for m in repository.manifests(kind, "") if may_become(m.name)}
     generator = f"{kind[:1].lower()}{kind[1:]}Generator"
@@ -172,8 +174,9 @@ def _objects_of(flux: Flux, part: Part, scope: Collection[Path] | None) -> list[
 def _entry_points(repository: Repository) -> Iterator[Part]:
     """Yield the places from which Flux is started, and perhaps some that others deploy."""
     for instance in repository.manifests("FluxInstance", "fluxcd.controlplane.io/"):
-        if path := field(instance.obj, "spec", "sync", "path"):
-            yield _part_at(repository, repository.root / str(path).lstrip("/"))
+        path = str(field(instance.obj, "spec", "sync", "path") or "")
+        if path and (folder := repository.root / path.lstrip("/")).is_dir():
+            yield _part_at(repository, folder)
     files: dict[Path, list[Part]] = {}
     for manifest in repository.applications("Kustomization"):
         path, file = str(field(manifest.obj, "spec", "path") or ""), manifest.origin.file

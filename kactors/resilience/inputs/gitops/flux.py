@@ -79,9 +79,10 @@ class Flux:
 
     def _at_hand(self, kind: str, name: str, namespace: str, user: Manifest) -> list[Manifest]:
         """Return the objects of a kind that a reference can reach, at least those with a name."""
-        if self.cluster is None:
-            files = self.space.repository.manifests(kind, name)
-            others = [m for m in files if m.origin.file.parent == user.origin.file.parent]
+        if self.cluster is None:  # a kustomization says by itself which files belong together
+            folder = user.origin.file.parent
+            files = [] if is_kustomization(folder) else self.space.repository.manifests(kind, name)
+            others = [m for m in files if m.origin.file.parent == folder]
         elif self.is_surveying and kind not in {"ConfigMap", "Secret"}:
             others = self.cluster.built  # other sources only say where a folder is
         else:
@@ -360,7 +361,7 @@ class Flux:
                 self._refuse_slip(reference, release, kind := reference.text("kind"))
                 raise InvalidScenario(
                     f"{spec.owner} refers to {self._absence(reference, release, kind)}: add its "
-                    "manifest to a kustomization of the cluster, or beside the HelmRelease"
+                    "manifest to the cluster, or to the HelmRelease's folder and kustomization"
                 )
             template, user = source.fields(), source
             if source.obj["kind"] == "OCIRepository":
