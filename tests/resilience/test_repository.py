@@ -12,6 +12,7 @@ from click.testing import CliRunner
 
 from kactors.cli.main import main
 from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
 from kactors.resilience.repository import summary
 from kactors.resilience.repository.outcome import Entry, Outcome, Status
@@ -170,6 +171,80 @@ def test_an_application_that_is_switched_off_is_removed_although_its_files_stay(
     assert (status, entries["b@clusters/prod"]["status"]) == (0, "removed")
     assert "application-removed:b@clusters/prod" in ids_of(result)
     assert changes("--strict")[0] == 3
+
+
+@pytest.mark.parametrize("rest", ["# switched off", application("other", path="config")])
+def test_a_folder_whose_file_loses_its_objects_is_removed(rest):
+    commit({"web/all.yaml": Web().objects, "config/all.yaml": SETTINGS})
+    write({"web/all.yaml": rest})
+    assert changes()[1]["web"] == "removed"
+
+
+def test_a_folder_that_becomes_a_base_is_not_removed():
+    commit({"web/kustomization.yaml": {"resources": ["all.yaml"]}, "web/all.yaml": SETTINGS})
+    write({"top/kustomization.yaml": {"resources": ["../web"]}})
+    assert "removed" not in changes()[1].values()
+
+
+def test_an_application_whose_files_leave_the_folder_is_followed():
+    commit({"argo/web.yaml": application(path="apps/web"), "apps/web/all.yaml": SETTINGS})
+    git("mv", "apps/web", "shop")
+    write({"argo/web.yaml": application(path="shop"), "apps/README": "text"})
+    replace("shop/all.yaml", "'1'", "'2'")
+    assert survey("--from=HEAD", root="apps")[1]["web@argo"]["status"] == "without workloads"
+
+
+def test_a_deployer_with_the_name_of_a_folder_has_its_own_entry():
+    commit({"app.yaml": application(path="a"), "a/all.yaml": SETTINGS, "web/all.yaml": SETTINGS})
+    replace("a/all.yaml", "'1'", "'2'")
+    assert changes() == (0, {"web@app.yaml": "without workloads"})
+
+
+def test_a_link_that_leads_to_another_file_of_a_chart_is_a_change():
+    write_chart("web")
+    write({"web/on.yaml": {"replicas": 2}, "web/off.yaml": {"replicas": 0}})
+    link = Path("web/values.yaml")
+    link.unlink()
+    link.symlink_to("on.yaml")
+    commit()
+    link.unlink()
+    link.symlink_to("off.yaml")
+    assert changes() == (1, {"web": "without workloads"})
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {},
+        {"web/kustomization.yaml": {"resources": ["all.yaml", "link.yaml"]}},
+        {"flux.yaml": flux_kustomization("web", "web")},
+        {"argo.yaml": application(path="web")},
+    ],
+)
+def test_a_link_to_a_manifest_is_one_of_its_folder(files):
+    commit({"web/all.yaml": SETTINGS, "shared.txt": resource("ConfigMap"), **files})
+    Path("web/link.yaml").symlink_to("../shared.txt")
+    assert changes() == (0, {"web": "without workloads"})
+
+
+def test_a_file_on_which_flux_may_fail_is_a_change():
+    commit({"flux.yaml": flux_kustomization("web", "web"), "web/all.yaml": SETTINGS})
+    write({"web/values.yaml": {"replicas": 2}})
+    assert changes() == (0, {"web": "without workloads"})
+
+
+def test_an_ingress_in_another_folder_is_checked_with_its_helm_release():
+    backend = {"service": {"name": "web", "port": {"number": 80}}}
+    ingress = resource("ConfigMap") | {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress"}
+    write_chart("../charts/web")
+    commit({
+        "flux.yaml": flux_kustomization("apps", "apps"),
+        "apps/source.yaml": resource("HelmRepository", "r"),
+        "apps/releases/all.yaml": [helm_release(), remote("other")],
+        "apps/routes/web.yaml": ingress | {"spec": {"defaultBackend": backend}},
+    })  # fmt: skip
+    replace("apps/routes/web.yaml", "number: 80", "number: 81")
+    assert changes() == (1, {"web": "checked"})
 
 
 def test_apps_of_apps_sets_and_unclaimed_folders_are_found():
@@ -348,6 +423,30 @@ def test_an_earlier_result_replaces_the_checks_of_the_old_releases(checks):
     replace("web/all.yaml", "web:1", "web:2")
     assert changes("--baseline=../main.json") == (0, {"web": "checked"})
     assert [bool(check.baseline and check.lifecycle.previous) for check, _ in checks] == [0, 1]
+
+
+def test_an_earlier_result_without_a_verdict_does_not_replace_the_old_release(checks):
+    commit({"web/all.yaml": Web().objects})
+    Path("../main.json").write_text(json.dumps(survey("--strict")[2]))
+    replace("web/all.yaml", "web:1", "web:2")
+    assert changes("--baseline=../main.json") == (0, {"web": "checked"})
+    assert [bool(check.baseline) for check, _ in checks] == [False, False, True]
+
+
+def test_a_change_does_not_pass_if_a_run_of_the_old_release_is_lost(monkeypatch):
+    commit({"web/all.yaml": Web().objects})
+    replace("web/all.yaml", "web:1", "web:2")
+    real = Check.run
+
+    def with_a_loss(check, *arguments):
+        result = real(check, *arguments)
+        if not check.baseline:
+            result.trial.lost.append(Notice("runs-lost", "its process was killed"))
+        return result
+
+    monkeypatch.setattr(Check, "run", with_a_loss)
+    assert changes() == (3, {"web": "not checked"})
+    assert run("web", "--from=HEAD", *QUICK)[0] == 3
 
 
 @pytest.mark.reports("applications-judged")

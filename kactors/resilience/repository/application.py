@@ -94,7 +94,7 @@ class Application:
         cluster: that in which Flux looks up its references.
         is_own: tells its objects from those of other applications.
         inputs: a digest of each file and object on which it depends; None if they are not known.
-        paths: it counts as below a folder that has one of these.
+        paths: those that define it, or from which it takes files.
         lineage: the folder and the deployers that lead to it, up to its own.
         is_deployed: whether Argo CD or Flux deploys it.
     """
@@ -108,6 +108,10 @@ class Application:
     paths: frozenset[Path]
     lineage: tuple[str, ...] = ()
     is_deployed: bool = False
+
+    def is_below(self, folder: Path) -> bool:
+        """Return whether it belongs to the check of a folder."""
+        return any(path.is_relative_to(folder) for path in self.paths)
 
     def read(self, options: Mapping[str, Any], scratch: Callable[[], Path]) -> Reading:
         """Render it, with its remote parts.

@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cache
@@ -67,7 +68,16 @@ def discover(
         for file in others
         if file not in claimed
     )
-    return sorted(applications, key=lambda application: application.name)
+    return sorted(_with_distinct_names(applications), key=lambda application: application.name)
+
+
+def _with_distinct_names(applications: Sequence[Application]) -> Iterator[Application]:
+    """Add its file to the name of a deployer that a folder or another deployer has, too."""
+    uses = Counter(application.name for application in applications)
+    for one in applications:
+        is_ambiguous = uses[one.name] > 1 and one.lineage[1:]
+        name = f"{one.name}@{one.origin.file.as_posix()}" if is_ambiguous else one.name
+        yield attrs.evolve(one, name=name)
 
 
 def _outermost_first(folders: Sequence[Folder], repository: Repository) -> list[Folder]:

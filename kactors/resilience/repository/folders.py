@@ -20,7 +20,7 @@ def folders_of(files: Sequence[Path]) -> tuple[list[Folder], list[Path]]:
     for file in files:
         if file.name == "Chart.yaml" and charts.isdisjoint(file.parent.parents):
             packages[file.parent] = file
-        elif not charts.isdisjoint(file.parents) or file.is_symlink():
+        elif not charts.isdisjoint(file.parents):
             continue
         elif file == index_of(file.parent):
             packages[file.parent] = file

@@ -48,7 +48,10 @@ def files_of(paths: Iterable[Path]) -> set[Path]:
     seen, files, waiting = set(), set(), [*paths]
     while waiting:
         with suppress(*_MISTAKES):
-            if (path := shortened(waiting.pop())) in seen:
+            given = waiting.pop()
+            if given.is_symlink() and given.is_file():  # it may have led to another of the files
+                files.add(shortened(given.parent) / given.name)
+            if (path := shortened(given)) in seen:
                 continue
             seen.add(path)
             if path.is_file():
@@ -68,7 +71,7 @@ def _parts_of(folder: Path) -> Iterator[Path]:
             yield from (folder / u.removeprefix("file://") for u in urls if u.startswith("file://"))
     elif index is None:
         contents = folder_contents(folder, is_package=is_kustomization)
-        yield from (*contents.manifests, *contents.packages)
+        yield from (*contents.manifests, *contents.others, *contents.packages)
     if index is None:
         return
     yield index

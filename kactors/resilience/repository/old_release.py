@@ -15,6 +15,7 @@ from kactors.resilience.repository.revision import Tree, export, is_tracked
 from kactors.resilience.repository.settings import narrowed, with_absolute_paths
 from kactors.resilience.runs.trial import Progress
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.manifest_rendering import RenderingLost
 from kactors.scenario.path_kinds import STDIN
 
 
@@ -40,6 +41,7 @@ def earlier_of(
 
     Raises:
         KeyboardInterrupt: ``look`` has ended the check, and half a baseline is of no use.
+        RenderingLost: a process has died, so regressions would go unseen.
     """
     try:
         with tree.entered():
@@ -54,6 +56,8 @@ def earlier_of(
                 )
                 if result.interrupted:
                     raise KeyboardInterrupt
+                if lost := result.trial.lost:
+                    raise RenderingLost(f"{name} of {tree.title}: {lost[0]}")
                 baseline = Baseline.parse(json.dumps(result.as_json()), name)
     except NoWorkloads:
         return Earlier(baseline=baseline)

@@ -10,6 +10,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.dumps.dump import read_dump
+from kactors.api.manifest_folders import is_manifest
 from kactors.api.meta import name_of
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import Acceptance, WarningText
@@ -30,7 +31,7 @@ from kactors.resilience.inputs.resource_table import read_table
 from kactors.resilience.report import sarif, text
 from kactors.resilience.report.result import Result
 from kactors.resilience.repository import comparison
-from kactors.resilience.repository.application import Application
+from kactors.resilience.repository.application import Application, Folder
 from kactors.resilience.repository.discovery import discover
 from kactors.resilience.repository.old_release import earlier_of
 from kactors.resilience.repository.outcome import Entry, Outcome, Report, Status
@@ -105,10 +106,13 @@ class Survey:
                 old_tree = export(self.root, previous, scratch())
             self._top = tree.top
             with tree.entered():
-                news = self._discover(tree, below, scratch)
+                news = self._discover(tree, scratch)
+                olds = self._discover(old_tree, scratch) if old_tree else []
+                # One that moves into the folder or out of it is neither new nor removed.
+                names = {one.name for one in (*news, *olds) if one.is_below(below)}
+                news, olds = ([one for one in side if one.name in names] for side in (news, olds))
                 for new in news:
                     self._entries[new] = Entry(new.name, new.origin, Status.NOT_CHECKED, _CUT_OFF)
-                olds = self._discover(old_tree, below, scratch) if old_tree else []
                 pairs = self._compare_inputs(news, olds, tree, old_tree) if old_tree else {}
                 waiting = [new for new, entry in self._entries.items() if entry.reason == _CUT_OFF]
                 for number, new in enumerate(waiting, 1):
@@ -128,14 +132,14 @@ class Survey:
         if options["cluster"]:
             read_dump(options["cluster"])
         if file := options["baseline"]:
-            self._baselines = _baselines_in(file)
+            self._baselines = _baselines_in(file, has_old_version=bool(options["previous"]))
         self.options = {**options, "baseline": None}
 
     def _progress(self, activity: str) -> None:
         if self.look(activity):
             raise KeyboardInterrupt
 
-    def _discover(self, tree: Tree, below: Path, scratch: _Scratch) -> list[Application]:
+    def _discover(self, tree: Tree, scratch: _Scratch) -> list[Application]:
         with tree.entered():
             every = discover(
                 self.options,
@@ -143,7 +147,7 @@ class Survey:
                 lambda path: self._progress(f"finding the applications of {tree.title}: {path}"),
             )
         self._progress(f"found the applications of {tree.title}")  # Ctrl-C also ends renderings
-        return [one for one in every if any(path.is_relative_to(below) for path in one.paths)]
+        return every
 
     def _compare_inputs(
         self, news: Sequence[Application], olds: Sequence[Application], tree: Tree, old_tree: Tree
@@ -174,10 +178,7 @@ class Survey:
             if entry.status is Status.UNCHANGED and not new.source:
                 del self._entries[new]
         for old in olds:
-            if old in pairs.values() or not old.source:
-                continue
-            # A folder that is still there has become a base, or a deployer has taken it up.
-            if old.lineage[1:] or not (tree.top / old.origin.file).exists():
+            if old.source and old not in pairs.values() and not _is_taken_up(old, news, tree):
                 reason = "it is no longer deployed, and what depends on it was not checked"
                 warning = Notice(
                     "application-removed", f"{old.name}: {reason}", application=old.name
@@ -350,10 +351,24 @@ def _is_left_over(application: Application, tree: Tree, old_tree: Tree) -> bool:
     return False
 
 
-def _baselines_in(file: Path) -> dict[str, Baseline]:
+def _is_taken_up(old: Application, news: Sequence[Application], tree: Tree) -> bool:
+    """Return whether a folder is no application any more since a deployer or an overlay uses it."""
+    if not isinstance(old.source, Folder) or old.lineage[1:]:
+        return False
+    if any(new.lineage[:1] == old.lineage for new in news):  # only deployers are left in it
+        return False
+    files = filter(Path.is_file, map(tree.top.joinpath, old.source.files))
+    return any(old.source.is_package or is_manifest(file) for file in files)
+
+
+def _baselines_in(file: Path, *, has_old_version: bool) -> dict[str, Baseline]:
+    """Return the result of each application, without those that the old version has to replace."""
     try:
-        applications = json.loads(file.read_bytes())["applications"]
-        results = {entry["name"]: entry["result"] for entry in applications if entry["result"]}
+        results = {
+            entry["name"]: entry["result"]
+            for entry in json.loads(file.read_bytes())["applications"]
+            if entry["result"] and not (has_old_version and entry["verdict"] == "inconclusive")
+        }
     except (ValueError, TypeError, KeyError, RecursionError):
         raise InvalidScenario(
             f"{file} is not a result of `kactors run ROOT --all --json FILE`"
