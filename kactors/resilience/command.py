@@ -87,6 +87,8 @@ def refuse_contradictions(options: Mapping[str, Any]) -> None:
         raise BadOptions("--patches writes the fixes, so it cannot be used with --no-fixes.")
     if not all(map(str.strip, options["accept_warning"])):
         raise BadOptions("--accept-warning needs a part of the warning's text.")
+    if (events := [e for e in options["events"] if e in CHANGES]) and not options["previous"]:
+        raise BadOptions(f"--event {events[0]} needs the old release: give it with --from.")
 
 
 def check_release(
@@ -200,8 +202,6 @@ def _read_previous(options: Mapping[str, Any], scratch: Callable[[], Path]) -> S
     if any(own.values()) and not (old and old.has_used_values):
         raise BadOptions("--from-values and --from-set need --from with a chart.")
     if path is None:
-        if events := [event for event in options["events"] if event in CHANGES]:
-            raise BadOptions(f"--event {events[0]} needs the old release: give it with --from.")
         return None
     source: Source = old.source
     if not source.objects:

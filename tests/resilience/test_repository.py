@@ -391,7 +391,10 @@ def test_only_the_changed_application_is_checked_and_its_old_result_is_the_basel
         place = error["locations"][0]["physicalLocation"]
         assert (place["artifactLocation"]["uri"], place["region"]["startLine"]) == ("b/all.yaml", 1)
         assert "Remedy" in error["message"]["text"]
-    assert "| b | checked, violated |" in Path("../out.md").read_text()
+    text = Path("../out.md").read_text()
+    assert "| b | checked, violated |" in text
+    assert "\n- In b/all.yaml:1.\n" in text
+    assert "\nb: In b/all.yaml:1. Remedy" in text
     cases = ET.parse("../out.xml").find("testsuite[@name='applications']")
     assert [case[0].tag for case in cases] == ["skipped", "failure", "skipped"]
 
@@ -567,7 +570,7 @@ def test_the_summary_fits_into_a_comment_and_shows_names_as_text():
     )  # fmt: skip
     text = summary.markdown(outcome)
     assert len(text.encode()) < 65_536
-    assert "| \\<b\\>\\|\\@0 | not checked |" in text
+    assert "| \\<b\\>\\|\\@0 | not checked | In a:1: ü" in text
     assert "GitHub has no room for" in text
 
 

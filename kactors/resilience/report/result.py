@@ -217,6 +217,12 @@ class Result:
             if not self._is_excused(*cell)
         }
 
+    @property
+    def worse_workloads(self) -> list[Workload]:
+        """Those with one of the `failing_cells`."""
+        labels = {label for label, _ in self.failing_cells}
+        return [workload for workload in self.workloads if workload.label in labels]
+
     def origin_of(self, obj: Object) -> Origin | None:
         """Return the file of an object; None if it has none."""
         chart = self.fix_search.chart

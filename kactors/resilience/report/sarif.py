@@ -7,8 +7,6 @@ import json
 import os
 import re
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
-from fnmatch import fnmatchcase
 from hashlib import sha256
 from itertools import starmap
 from pathlib import Path
@@ -22,13 +20,12 @@ from kactors.evidence.verdict import Judgement
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.inputs.release import Workload
 from kactors.resilience.report import wording
+from kactors.resilience.report.places import from_top, place_of, text_of
 from kactors.resilience.report.result import Result
 from kactors.resilience.runs.events import ALL_EVENTS
 from kactors.resilience.terms import Cause
 from kactors.scenario.manifest_files import Origin
 
-_NAME: Final = re.compile(r"^ +name: *(.*)", re.MULTILINE)
-_ACTION: Final = re.compile(r"\{\{.*?\}\}")
 #: The rules for errors that are no findings of the release itself.
 _OTHER_RULES: Final = {
     "worse-than-baseline": "An event harms a workload more than in the baseline.",
@@ -49,11 +46,9 @@ def results_of(result: Result, application: Origin | None = None) -> list[Object
         application: the place that defines the release, if it is one of several.
     """
     findings = [finding for finding in result.findings if not finding.was_hidden]
-    labels = {label for label, _ in result.failing_cells}
-    worse = [workload for workload in result.workloads if workload.label in labels]
     return [
         *(dict(_fields(result, finding, application)) for finding in findings),
-        *(_regression(result, workload, application) for workload in worse),
+        *(_regression(result, workload, application) for workload in result.worse_workloads),
     ]
 
 
@@ -101,23 +96,15 @@ def _regression(result: Result, workload: Workload, application: Origin | None) 
     label = workload.label
     cells = {event: text for (one, event), text in result.failing_cells.items() if one == label}
     effects = "; ".join(f"in {ALL_EVENTS[event]}, {text}" for event, text in cells.items())
-    causes = [finding for event in cells for finding in result.findings_in(label, event)]
-    causes = [finding for finding in causes if not finding.is_known] or causes
-    fixes = dict.fromkeys(_remedy(result, f) for f in causes if not f.is_accepted)
     ids = ", ".join(result.regression(label, event).id for event in cells)
     prefix = f"{result.name}: " * bool(application)
     sentences = (
         f"{prefix}{label} is worse than the baseline: {effects}.",
-        *(fixes or ["Undo what has changed in it, or accept that."]),
+        wording.regression_remedy(result, label),
         f"For --accept: {ids}",
     )
     location = _location(result, workload.manifest, application)
     return _error("worse-than-baseline", prefix + label, " ".join(sentences), location)
-
-
-def _remedy(result: Result, finding: Finding) -> str:
-    """Return the fix itself, since an annotation cannot refer to the number of another."""
-    return wording.fix_text(result, [finding if finding.fix else finding.fixed_by or finding])
 
 
 def _other_rule(name: str, text: str) -> Object:
@@ -152,7 +139,7 @@ def _fields(
     sentences = (
         f"{prefix}{wording.title(finding)}.",
         *wording.effects(group),
-        _remedy(result, finding),
+        wording.whole_fix_text(result, finding),
     )
     properties = {"severity": finding.severity.value, "category": finding.category}
     yield "ruleId", finding.cause.value
@@ -184,37 +171,17 @@ def _level(result: Result, finding: Finding) -> str:
 
 
 def _location(result: Result, obj: Object, application: Origin | None) -> Object:
-    # Code scanning refuses a result without a file.
-    origin = result.origin_of(obj)
-    if application and (origin is None or origin.file.is_absolute()):  # outside the repository
-        origin = application
-    file, line = origin or Origin(Path(result.name.partition(" --release ")[0]))
-    if {"templates", "crds"} & {*file.parts} and not file.exists():
-        # It is in an archive: take that, or the chart that has it.
-        files = (other for up in file.parents for other in (up, up / "Chart.yaml"))
-        file, line = next(filter(Path.is_file, files), file), 1
-    elif file.is_dir():
-        files = (origin.file for origin in (Origin(file / "Chart.yaml"), *result.origins.values()))
-        file = next(filter(Path.is_file, files), file)
-    if "templates" in file.parts and line == 1:
-        line = _line_in_template(obj, _text_of(file))
     return {
         "logicalLocations": [{"name": f"{obj['kind']}/{name_of(obj)}"}],
-        "physicalLocation": _physical_location(Origin(file, line)),
+        "physicalLocation": _physical_location(place_of(result, obj, application)),
     }
 
 
 def _physical_location(origin: Origin) -> Object:
     file, line = origin
-    length = len("".join(_text_of(file).split("\n")[line - 1 : line]).rstrip())
+    length = len("".join(text_of(file).split("\n")[line - 1 : line]).rstrip())
     region = {"startLine": line, "startColumn": 1, "endLine": line, "endColumn": length + 1}
     return {"artifactLocation": {"uri": _uri(file)}, "region": region}
-
-
-def _text_of(file: Path) -> str:
-    with suppress(OSError):
-        return file.read_bytes().decode(errors="replace") if file.is_file() else ""
-    return ""
 
 
 def _escaped(text: str) -> str:
@@ -223,21 +190,5 @@ def _escaped(text: str) -> str:
 
 
 def _uri(file: Path) -> str:
-    """Return a path without links, relative to the repository or else the working directory."""
-    absolute, here = file.resolve(), Path.cwd()
-    root = next((up for up in (here, *here.parents) if (up / ".git").exists()), here)
-    if absolute.is_relative_to(root):
-        return quote(os.fsencode(absolute.relative_to(root).as_posix()))
-    return absolute.as_uri()
-
-
-def _line_in_template(obj: Object, text: str) -> int:
-    """Return the line of the ``kind:`` whose name fits an object best."""
-    fits = {}
-    for kind in re.finditer(rf"(?m)^kind: *[\"']?({re.escape(obj['kind'])}\b|\{{\{{)", text):
-        name = _NAME.search(text, kind.end())
-        parts = _ACTION.split(name[1].strip("\"' \r")) if name else [""]
-        is_match = fnmatchcase(name_of(obj), "*".join(parts))
-        fit = is_match, is_match and len("".join(parts)), kind[1] == obj["kind"]
-        fits[text.count("\n", 0, kind.start()) + 1] = fit
-    return max(fits, key=fits.__getitem__, default=1)
+    path = from_top(file)
+    return path.as_uri() if path.is_absolute() else quote(os.fsencode(path.as_posix()))

@@ -5,11 +5,14 @@ from collections.abc import Iterator, Sequence
 from textwrap import indent, wrap
 from typing import Final
 
+from kactors.api.objects import Object
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.report import wording
+from kactors.resilience.report.places import from_top, place_of
 from kactors.resilience.report.result import Result
 from kactors.resilience.runs.events import ALL_EVENTS
 from kactors.resilience.terms import INSTALL, event_name
+from kactors.scenario.manifest_files import Origin
 from kactors.search.junit import Case, junit_xml
 
 _WIDTH: Final = 96
@@ -105,8 +108,12 @@ def _aligned(rows: list[list[str]]) -> Iterator[str]:
         yield "  ".join((name.ljust(widths[0]), *columns))
 
 
-def markdown(result: Result) -> str:
-    """Return a summary for a pull request, in which the details of the findings are folded."""
+def markdown(result: Result, application: Origin | None = None) -> str:
+    """Return a summary for a pull request, in which the details of the findings are folded.
+
+    Args:
+        application: the place that defines the release, if it is one of several.
+    """
     header, *rows = _table(result, mark="!")
     lines = [f"### {escaped(f'{result.name}: {result.judgement.headline}')}", ""]
     lines += [escaped(wording.answer(result)), ""]
@@ -119,8 +126,13 @@ def markdown(result: Result) -> str:
     lines += ["", f"{wording.legend(result)} Cells with a finding are bold.", ""]
     for sentence in wording.regressions(result):
         lines += [escaped(sentence), ""]
+    for workload in result.worse_workloads:
+        remedy = wording.regression_remedy(result, workload.label)
+        places = _places(result, [workload.manifest], application)
+        lines += [escaped(" ".join((f"{workload.label}:", *places, remedy))), ""]
     for number, group in enumerate(result.groups, 1):
-        lines += _markdown_finding(result, number, group)
+        places = _places(result, [finding.subject for finding in group], application)
+        lines += _markdown_finding(result, number, group, places)
     notes = [*result.assumptions, *(f"Warning: {one.with_id}" for one in result.judgement.warnings)]
     notes += [f"Accepted: {one.with_id}" for one in result.judgement.accepted_warnings]
     if values := wording.values_file(result):
@@ -133,9 +145,18 @@ def markdown(result: Result) -> str:
     return "\n".join(lines)
 
 
-def _markdown_finding(result: Result, number: int, group: Sequence[Finding]) -> list[str]:
+def _places(result: Result, objects: Sequence[Object], application: Origin | None) -> list[str]:
+    """Return a sentence with the files and lines of objects; none for standard input."""
+    places = (place_of(result, obj, application) for obj in objects)
+    texts = [f"{from_top(file).as_posix()}:{line}" for file, line in places if file.is_file()]
+    return [f"In {', '.join(dict.fromkeys(texts))}."] * bool(texts)
+
+
+def _markdown_finding(
+    result: Result, number: int, group: Sequence[Finding], places: Sequence[str]
+) -> list[str]:
     title = f"{number}\\. {escaped(wording.heading(group))}"
-    facts = (*wording.effects(group), *wording.id_lines(group))
+    facts = (*wording.effects(group), *places, *wording.id_lines(group))
     summary = [*(f"- {escaped(fact)}" for fact in facts), ""]
     summary += [escaped(f"{wording.fix_text(result, group)} {wording.caveats(result, group)}"), ""]
     details = [f"- {c.at_s:.1f} s: {escaped(c.text)}" for c in group[0].impacts[0].chain]

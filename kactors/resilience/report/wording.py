@@ -207,6 +207,20 @@ def fix_text(result: Result, group: Sequence[Finding]) -> str:
     return f"Possible fix, NOT verified{where}, as {reason}: {text}."
 
 
+def whole_fix_text(result: Result, finding: Finding) -> str:
+    """Return the fix itself, for a text that cannot refer to the number of another finding."""
+    return fix_text(result, [finding if finding.fix else finding.fixed_by or finding])
+
+
+def regression_remedy(result: Result, label: str) -> str:
+    """Return what to do about a workload that is worse than in the baseline."""
+    events = [event for one, event in result.failing_cells if one == label]
+    causes = [finding for event in events for finding in result.findings_in(label, event)]
+    causes = [finding for finding in causes if not finding.is_known] or causes
+    fixes = dict.fromkeys(whole_fix_text(result, one) for one in causes if not one.is_accepted)
+    return " ".join(fixes) or "Undo what has changed in it, or accept that."
+
+
 def caveats(result: Result, group: Sequence[Finding]) -> str:
     """Return the conditions under which the fix of a finding is right; may be empty."""
     earlier: dict[int, None] = {}

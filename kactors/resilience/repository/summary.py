@@ -43,16 +43,18 @@ def lines(outcome: Outcome) -> Iterator[str]:
     yield from (outcome.counts, outcome.headline)
 
 
+def _row(outcome: Outcome, entry: Entry) -> str:
+    note = shorten(_note(entry), _NOTE_MAX, placeholder=" ...")
+    if outcome.verdict_of(entry) and not entry.report:  # a report has its own places
+        note = f"In {entry.origin.file.as_posix()}:{entry.origin.line}: {note}"
+    return f"| {escaped(entry.name)} | {_status(outcome, entry)} | {escaped(note)} |"
+
+
 def markdown(outcome: Outcome) -> str:
     """Return a summary for a pull request. If it is too long, the least urgent parts are cut."""
     entries = sorted(outcome.entries, key=outcome.urgency_of, reverse=True)
     quiet = [entry for entry in entries if entry.status is Status.UNCHANGED and not entry.note]
-    rows = [
-        f"| {escaped(entry.name)} | {_status(outcome, entry)} "
-        f"| {escaped(shorten(_note(entry), _NOTE_MAX, placeholder=' ...'))} |"
-        for entry in entries
-        if entry not in quiet
-    ]
+    rows = [_row(outcome, entry) for entry in entries if entry not in quiet]
     parts = [f"## {escaped(outcome.headline)}\n\n{outcome.counts}\n"]
     parts += ["| application | status | note |\n|---|---|---|"] * bool(rows) + rows
     parts += (f"\nWarning: {escaped(warning.with_id)}" for warning in outcome.own_warnings)

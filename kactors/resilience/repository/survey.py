@@ -37,7 +37,6 @@ from kactors.resilience.repository.old_release import earlier_of
 from kactors.resilience.repository.outcome import Entry, Outcome, Report, Status
 from kactors.resilience.repository.revision import Tree, export
 from kactors.resilience.repository.settings import narrowed, settings_of, with_absolute_paths
-from kactors.resilience.runs.events import CHANGES
 from kactors.resilience.runs.trial import Progress
 from kactors.scenario.errors import InvalidScenario
 
@@ -125,8 +124,6 @@ class Survey:
         """Refuse bad options at once, which would otherwise be blamed on each application."""
         options = self.options
         refuse_contradictions(options)
-        if (events := [e for e in options["events"] if e in CHANGES]) and not options["previous"]:
-            raise BadOptions(f"--event {events[0]} needs the old release: give it with --from.")
         list(settings_of(options))
         read_table(options["custom_resources"])
         if options["cluster"]:
@@ -283,7 +280,7 @@ class Survey:
         report = Report(
             result.judgement,
             result.as_json(),
-            text.markdown(result),
+            text.markdown(result, new.origin),
             sarif.results_of(result, new.origin),
             text.suites(result),
         )
