@@ -7,16 +7,18 @@ own, and those of a workload are tried together. A fix that breaks the installat
 is taken back, and so is one that trades mere advice for an outage in each rollout. At the end all
 events are run with all fixes.
 
-A budget acts only in drains. So it shares a trial with the last other fix of its workload if that
-is verified by other events. The other fix may help in drains, so the budget counts as the later.
+A budget can help only in drains, and a spread rule only in drains and losses. So these fixes share
+a trial with one that other events verify, and count as applied after it. If such a trial shows
+harm, or their values change more, the fixes are tried one by one after all.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from itertools import combinations
 from typing import Final
 
 import attrs
 
-from kactors.api.objects import Object
+from kactors.api.objects import Object, deep_copy
 from kactors.api.patch.merge_patch import apply_merge_patch
 from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
@@ -27,10 +29,10 @@ from kactors.resilience.fixes.value_search import Goal, ValueSearch, budget_goal
 from kactors.resilience.inputs.custom_resources import CustomResources, is_custom
 from kactors.resilience.inputs.intake import Intake, InvalidObjects, validated
 from kactors.resilience.inputs.lifecycle import UPGRADE
-from kactors.resilience.inputs.release import Release, identity_of
+from kactors.resilience.inputs.release import Release, identity_of, template_of
 from kactors.resilience.inputs.stand_ins import autoscalers_for
 from kactors.resilience.patches import Change, simulated
-from kactors.resilience.runs.events import DRAINS
+from kactors.resilience.runs.events import DRAINS, LOSSES
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.trial import Progress, Trial
 from kactors.resilience.terms import INSTALL, Cause, Fix, Severity
@@ -42,6 +44,8 @@ _ORDER: Final = list(Cause)
 #: Their fixes stop an old pod first, which the fix of the resulting outage would undo.
 _NEED_A_GAP: Final = (Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE)
 _OF_BUDGETS: Final = (Cause.NO_BUDGET, Cause.BUDGET_BLOCKS)
+#: The fixes that can help only in some events, in the order in which they count as applied.
+_HELPS_IN: Final = {Cause.NOT_SPREAD: (*DRAINS, *LOSSES), **dict.fromkeys(_OF_BUDGETS, DRAINS)}
 _REMAINED: Final = "the finding remained"
 
 
@@ -80,11 +84,25 @@ def _rank(finding: Finding) -> tuple[bool, bool, int]:
     return finding.was_hidden, can_wait, _ORDER.index(finding.cause)
 
 
-def _differ_in_budgets_only(before: Release, after: Release) -> bool:
-    """Return whether a fix has changed nothing else; each rendering may have new passwords."""
-    ignored = {"PodDisruptionBudget", "Secret"}
-    old, new = ([o for o in side.objects if o["kind"] not in ignored] for side in (before, after))
-    return old == new
+def _in_shared_order(findings: Iterable[Finding]) -> list[Finding]:
+    """Return findings such that no fix can help in an earlier one's events; none if impossible."""
+    late = list(_HELPS_IN)
+    order = sorted(findings, key=lambda f: late.index(f.cause) if f.cause in late else -1)
+    is_plain = not any(f.was_hidden or {INSTALL, UPGRADE} & {*f.events} for f in order)
+    are_apart = all(
+        later.cause in late and {*earlier.events}.isdisjoint(_HELPS_IN[later.cause])
+        for earlier, later in combinations(order, 2)
+    )
+    return order if is_plain and are_apart else []
+
+
+def _beyond_fix(release: Release, cause: Cause) -> list[Object]:
+    """Return what a budget or a spread rule leaves as it is; passwords change in each rendering."""
+    ignored = {"PodDisruptionBudget", "Secret"} if cause in _OF_BUDGETS else {"Secret"}
+    objects = [deep_copy(obj) for obj in release.objects if obj["kind"] not in ignored]
+    for template in () if cause in _OF_BUDGETS else filter(None, map(template_of, objects)):
+        template["spec"] |= {"affinity": None, "topologySpreadConstraints": None}
+    return objects
 
 
 class FixSearch:
@@ -129,7 +147,8 @@ class FixSearch:
         self.remaining: list[Finding] = []
         self._findings, self._installation = findings, installation
         self._run, self._diagnose, self._events = run, diagnose, events
-        self._late_budgets: list[Finding] = []
+        #: Whether fixes of one workload may share a trial, and whether those of the batch do.
+        self._may_share, self._shares = True, False
         self._pending = {finding.key: finding for finding in findings if not finding.is_accepted}
 
     def search(self) -> None:
@@ -145,6 +164,9 @@ class FixSearch:
             values = (chart.source, chart.found) if chart else None
             if not (batch := self._apply_next_fixes()) and (self.final or not self.fixed):
                 break
+            if self._shares and not self._may_share:
+                self._take_back(batch, installation, values)
+                continue
             kinds: Collection[str] = {event for finding in batch for event in finding.events}
             # Any fix may break the upgrade from the old release.
             kinds = {*kinds, *({UPGRADE} & {*self._events})}
@@ -155,6 +177,12 @@ class FixSearch:
                 self.final, self.lost = None, trial.lost
                 return
             troubles = {f.key: f for f in self._diagnose(trial) if not f.is_accepted}
+            given = {finding.key for finding in self._findings if not finding.was_hidden}
+            new = (trouble for key, trouble in troubles.items() if key not in given)
+            if self._shares and any(self._culprits(trouble, batch) for trouble in new):
+                self._may_share = False  # nobody could tell which fix is to blame
+                self._take_back(batch, installation, values)
+                continue
             if self._has_harmed(batch, troubles.values()):
                 self._take_back(batch, installation, values)
                 continue
@@ -169,33 +197,33 @@ class FixSearch:
     def _apply_next_fixes(self) -> list[Finding]:
         """Apply the next fix to each workload that has one left; return their findings."""
         batch: list[Finding] = []
-        waiting = self._pending.values()
+        waiting, self._shares = self._pending.values(), False
         for finding in sorted(waiting, key=_rank):
             is_taken = any(f.workload == finding.workload and not f.was_hidden for f in batch)
-            if is_taken or finding in batch:
+            if is_taken or finding.key not in self._pending:
                 continue
             if self.chart and self._progress(f"searching values: {finding.workload}"):
                 break
             del self._pending[finding.key]
-            before = self._installation.release
             batch += self._apply(finding)
-            if finding in batch and (companion := self._companion_of(finding, before)):
-                del self._pending[companion.key]
-                batch += self._apply(companion)
-                self.fixed.remove(finding)
-                self.fixed.append(finding)
-                self._late_budgets.append(finding)
+            if self._may_share and finding in batch:
+                batch += self._apply_along_with(finding)
         return batch
 
-    def _companion_of(self, budget: Finding, before: Release) -> Finding | None:
-        """Return the finding whose fix may share a trial with one that was just applied."""
-        others = [f for f in self._pending.values() if f.workload == budget.workload]
-        # Of a third finding that goes away, nobody could tell which fix has removed it.
-        if len(others) != 1 or budget.was_hidden or not {*budget.events} <= {*DRAINS}:
-            return None
-        is_apart = {*others[0].events}.isdisjoint((*DRAINS, INSTALL, UPGRADE))
-        is_budget = _differ_in_budgets_only(before, self._installation.release)
-        return others[0] if is_apart and is_budget else None
+    def _apply_along_with(self, first: Finding) -> list[Finding]:
+        """Apply all other fixes of a workload if one trial can verify them; return their findings.
+
+        It is all or none: if a finding were left and went away, any fix might have removed it.
+        """
+        others = [f for f in self._pending.values() if f.workload == first.workload]
+        if not (others and (order := _in_shared_order([first, *others]))):
+            return []
+        applied = []
+        for finding in sorted(others, key=_rank):
+            applied += self._apply(self._pending.pop(finding.key))
+        self.fixed.sort(key=lambda fixed: order.index(fixed) if fixed in order else -1)
+        self._shares |= bool(applied)
+        return applied
 
     def _fix_for(self, finding: Finding) -> Fix | None:
         # A rollout that may get stuck in another cluster needs the same fix as one that did here.
@@ -215,6 +243,9 @@ class FixSearch:
         fixed = [finding]
         if self.chart and (found := self.chart.find(goals, self._rendered)):
             finding.values, release = found
+            if finding.cause in _HELPS_IN:
+                before = _beyond_fix(self._installation.release, finding.cause)
+                self._may_share &= before == _beyond_fix(release, finding.cause)
             # Charts often have one value for several workloads.
             for other in [f for f in self._pending.values() if f.cause is finding.cause]:
                 if (plan := self._plan(other)) is None:
@@ -356,5 +387,4 @@ class FixSearch:
             return []
         subject = identity_of(trouble.subject)
         direct = [f for f in batch if any(identity_of(c.document) == subject for c in f.changes)]
-        own = [fixed for fixed in batch if fixed.workload == trouble.workload]
-        return direct or [fixed for fixed in own if fixed not in self._late_budgets] or own
+        return direct or [fixed for fixed in batch if fixed.workload == trouble.workload]

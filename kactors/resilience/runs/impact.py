@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 from enum import Enum, auto
-from itertools import cycle, islice
+from itertools import accumulate, cycle, islice
 from math import inf
 from typing import Any
 
@@ -110,9 +110,13 @@ class Impact:
         lost = [second.lost * (in_outage or not second.down) for second in seconds]
         if len(seconds) < 60:  # it counts as a run in which the rest of the minute was quiet
             return sum(lost) / round(60 * self.calls / len(seconds))
-        calls = [second.calls for second in seconds]
-        minutes = (slice(begin, begin + 60) for begin in range(len(seconds) - 59))
-        return max(sum(lost[minute]) / (sum(calls[minute]) or 1) for minute in minutes)
+        lost_until = [0, *accumulate(lost)]
+        calls_until = [0, *accumulate(second.calls for second in seconds)]
+        return max(
+            (lost_until[end] - lost_until[end - 60])
+            / (calls_until[end] - calls_until[end - 60] or 1)
+            for end in range(60, len(seconds) + 1)
+        )
 
     @property
     def severity(self) -> tuple[float, bool, float]:

@@ -159,6 +159,7 @@ def run_trial(
     Raises:
         InvalidScenario: the API server refuses an object.
     """
+    keep_small_pages()
     trial = Trial(installation, kinds)
     try:
         _run_events(trial, seed, processes, progress)
@@ -378,7 +379,6 @@ class _Observed(NamedTuple):
 def _observe(
     environment: RunEnvironment, installation: Installation, event: Event
 ) -> _Observed | Death:
-    keep_small_pages()
     results: list[_Observed] = []
     with environment.bugs_found():
         environment.admin.helm_failures.clear()

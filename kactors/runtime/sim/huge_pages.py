@@ -48,7 +48,7 @@ def use_huge_pages() -> None:
 
 
 def keep_small_pages() -> None:
-    """End conversions in this process, which will not run long enough to gain by them."""
+    """End conversions in this process and its copies, whose runs are too short to gain."""
     _HugePageState.next_bytes = None
 
 
