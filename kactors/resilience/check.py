@@ -266,6 +266,7 @@ class Check:
         installation = trial.installation
         simulated = filter(installation.is_simulated, intake.release.workloads)
         has_default_name = self.chart is not None and self.chart.options.release == "release"
+        baseline = self.baseline
         return Result(
             name=self.name,
             seed=self.seed,
@@ -273,7 +274,7 @@ class Check:
             trial=trial,
             findings=_worst_first(findings),
             fix_search=fix_search,
-            regressions=self.baseline and dict(worse_cells(trial, findings, self.baseline)),
+            regressions=dict(worse_cells(trial, findings, baseline)) if baseline else None,
             untested=(*self.ignored, *intake.warnings, *self._untested(trial, findings)),
             acceptance=acceptance,
             assumptions=(

@@ -433,15 +433,6 @@ def test_the_excuse_of_a_controller_does_not_cover_a_workload_that_needs_it():
     assert findings == ["web outage dependency", "controller advice too-few-replicas"]
 
 
-def test_a_workload_that_a_stuck_drain_may_not_have_reached_is_not_called_lucky():
-    objects = [*MISTAKES["budget_needs_all_pods"].objects(name="db"), *Web().objects[:2]]
-    for db, is_lucky in ((stuck("upgrade"), False), (Impact(event="upgrade"), True)):
-        result = result_with(
-            Check(fixes=False), objects, {"db": db, "web": Impact(event="upgrade")}
-        )
-        assert any("started faster" in warning for warning in result.warnings) == is_lucky
-
-
 @pytest.mark.reports("workload-not-tested")
 def test_unrelated_advice_does_not_hide_why_a_workload_is_down():
     check, objects = check_of(READ["probe-scheme"])

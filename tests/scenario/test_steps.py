@@ -153,12 +153,12 @@ def test_drains_in_turn_go_on_at_the_node_where_a_request_has_failed(monkeypatch
     """Otherwise two nodes would be cordoned at once."""
     drained = []
 
-    async def drain(step, _client):
-        drained.append(step.node)
+    async def evict(_client, node, _spared):
+        drained.append(node)
         if len(drained) == 2:
             raise Unavailable
 
-    monkeypatch.setattr(Drain, "perform", drain)
+    monkeypatch.setattr("kactors.scenario.script.node_steps.evict_pods", evict)
     script = (DrainInTurn(("n1", "n2"), at_s=0),)
     run(quick(topology=TWO, workload=(), goals=(), script=script, faults=FaultPlan()), 0)
     assert drained == ["n1", "n2", "n2"]
