@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 from pathlib import Path
 from xml.etree import ElementTree as ET
@@ -212,6 +213,17 @@ def test_a_link_that_leads_to_another_file_of_a_chart_is_a_change():
     assert changes() == (1, {"web": "without workloads"})
 
 
+def test_a_link_that_leads_to_another_folder_of_a_chart_is_a_change():
+    write_chart("web")
+    write({"web/a/web.yaml": Web().objects, "web/b/web.yaml": SETTINGS})
+    shutil.rmtree(link := Path("web/templates"))
+    link.symlink_to("a")
+    commit()
+    link.unlink()
+    link.symlink_to("b")
+    assert changes() == (1, {"web": "without workloads"})
+
+
 @pytest.mark.parametrize(
     "files",
     [
@@ -292,6 +304,13 @@ def test_variables_that_another_kustomization_generates_are_inputs():
     })  # fmt: skip
     write({"shared/env": "A=y"})
     assert [*changes()[1]] == ["shared@cluster", "user@cluster"]
+
+
+def test_a_missing_source_of_variables_is_a_change_of_the_releases_in_a_build():
+    commit({"flux.yaml": flux_kustomization("apps", "apps"), "apps/all.yaml": remote("a")})
+    variables = {"substituteFrom": [{"kind": "ConfigMap", "name": "absent"}]}
+    write({"flux.yaml": flux_kustomization("apps", "apps", postBuild=variables)})
+    assert changes() == (3, {"a": "not checked"})
 
 
 def test_the_version_of_a_remote_resource_is_an_input():

@@ -31,6 +31,8 @@ from kactors.scenario.manifest_files import Origin
 
 #: The codes of the warnings that a rendering lacks objects.
 LEFT_OUT: Final = frozenset({*UNREAD, "part-not-built"})
+#: Flux stops at such a missing object, though the rendering may be the same without it.
+_MISSING: Final = ("source-not-found", "values-not-read")
 _OF_CONTENTS: Final = ("path", "components", "patches", "images", "postBuild", "source", "sources")
 _DEPLOYER: Final = re.compile(
     rb"kind\W+(Application|ApplicationSet|HelmRelease)\b|kustomize\.toolkit\.fluxcd\.io/v"
@@ -200,7 +202,8 @@ class _Walk:
         homes = {release.origin.file.parent for release in releases}
         overlays = {f for f in files if is_kustomization(f) and f.parent not in homes}
         overlays |= set() if deployer else set(self.root.files)
-        part = attrs.evolve(whole, paths=above | overlays)
+        missing = {one.id: "" for one in flux.space.warnings if one.code in _MISSING}
+        part = attrs.evolve(whole, paths=above | overlays, inputs=missing)
         for release, share in zip(releases, shares, strict=True):
             self._add_release(part, release, share, lineage)
         if rest or not is_complete or not manifests:
@@ -248,11 +251,12 @@ class _Walk:
         files = files_of_release(release, self._referred([release], build.cluster))
         self.claimed |= files or set()
         manifests, parents = (release, *share), [*map(_without_contents, lineage[-1:])]
+        inputs = {**(build.inputs or {}), **self._digests.of(files or (), (*manifests, *parents))}
         application = attrs.evolve(
             build,
             origin=release.origin,
             is_own={*map(key_of, manifests)}.__contains__,
-            inputs=None if files is None else self._digests.of(files, (*manifests, *parents)),
+            inputs=None if files is None else inputs,
             paths=build.paths | {*(files or ()), *(m.origin.file for m in manifests)},
             lineage=(*build.lineage, str(release)),
         )

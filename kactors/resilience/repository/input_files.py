@@ -3,6 +3,7 @@
 A file too many only costs a rendering. A file too few would hide a change.
 """
 
+import os
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -48,15 +49,12 @@ def files_of(paths: Iterable[Path]) -> set[Path]:
     seen, files, waiting = set(), set(), [*paths]
     while waiting:
         with suppress(*_MISTAKES):
-            given = waiting.pop()
-            if given.is_symlink() and given.is_file():  # it may have led to another of the files
-                files.add(shortened(given.parent) / given.name)
-            if (path := shortened(given)) in seen:
-                continue
-            seen.add(path)
+            path = shortened(given := waiting.pop())
             if path.is_file():
-                files.add(path)
-            elif path.is_dir():
+                # A link counts by its own name, too, as it may have led to another of the files.
+                files |= {path, Path(os.path.normpath(given))}
+            elif path.is_dir() and path not in seen:
+                seen.add(path)
                 for part in _parts_of(path):
                     waiting.append(part)  # noqa: PERF402 - those before a mistake count
     return files
@@ -65,7 +63,7 @@ def files_of(paths: Iterable[Path]) -> set[Path]:
 def _parts_of(folder: Path) -> Iterator[Path]:
     index = index_of(folder)
     if is_chart(folder):
-        yield from _all_below(folder, set())
+        yield from _all_below(folder)
         for name in ("Chart.yaml", "requirements.yaml"):
             urls = (str(entry.get("repository")) for entry in dependencies_in(folder / name))
             yield from (folder / u.removeprefix("file://") for u in urls if u.startswith("file://"))
@@ -89,13 +87,13 @@ def _parts_of(folder: Path) -> Iterator[Path]:
             yield from _named_files(folder, [*parse_values(text, name)])
 
 
-def _all_below(folder: Path, seen: set[Path]) -> Iterator[Path]:
-    seen.add(folder.resolve())  # links may lead in circles
+def _all_below(folder: Path, above: tuple[Path, ...] = ()) -> Iterator[Path]:
+    above += (folder.resolve(),)  # links may lead in circles
     for entry in folder.iterdir():
         if entry.is_file():
             yield entry
-        elif entry.is_dir() and entry.name != ".git" and entry.resolve() not in seen:
-            yield from _all_below(entry, seen)
+        elif entry.is_dir() and entry.name != ".git" and entry.resolve() not in above:
+            yield from _all_below(entry, above)
 
 
 def _named_files(folder: Path, settings: object) -> Iterator[Path]:
@@ -151,11 +149,11 @@ def _paths_of_source(space: Workspace, application: Manifest, source: Fields) ->
 def _paths_in_folder(folder: Path, source: Fields) -> list[Path]:
     directory = source.map("directory")
     if "plugin" in source.data or any(folder.glob("*.jsonnet")):  # programs may read anything
-        return [folder, *_all_below(folder, set())]
+        return [folder, *_all_below(folder)]
     is_plain = any(map(directory.data.get, ("include", "exclude", "recurse")))
     if not is_plain and (is_chart(folder) or is_kustomization(folder)):
         return [folder, *folder.glob(".argocd-source*.yaml")]
-    files = _all_below(folder, set()) if directory.get("recurse", bool) else folder.iterdir()
+    files = _all_below(folder) if directory.get("recurse", bool) else folder.iterdir()
     return [
         file
         for file in filter(Path.is_file, files)
