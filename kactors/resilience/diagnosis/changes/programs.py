@@ -67,7 +67,7 @@ class _Program(NamedTuple):
             if workload in port.workloads and is_known:
                 container, number = port.served_by(workload)
                 if container is self.container:
-                    caller = f"Service {name_of(port.service)}:{port.port['port']}"
+                    caller = f"Service {name_of(port.service)}:{port.port['port']}/{port.protocol}"
                     calls[caller] = _Call(Cause.TARGET_PORT, port.service, number)
         return calls
 
