@@ -11,12 +11,14 @@ import attrs
 from kactors.api.meta import name_of
 from kactors.evidence.acceptance import Acceptance, Kind, Rule, WarningText, has_text
 from kactors.evidence.notice import Notice
+from kactors.resilience.inputs.custom_resources import CustomResources
 from kactors.resilience.inputs.release import Release
 from kactors.resilience.terms import DRAIN_ALL, Cause
 from kactors.scenario.errors import InvalidScenario
 
 #: Users' values of ``--accept-warning`` may have any of these names for that event.
 _DRAIN_ALL_NAMES: Final = ("drain-all", DRAIN_ALL, "the upgrade")
+_OF_ROLLOUTS: Final = ("operator-not-run", "rollout-as-deployment")
 #: The warnings of earlier releases, which users may still accept, with their texts.
 _RETIRED: Final = {
     "survived-by-timing": (
@@ -39,10 +41,15 @@ class _ReleaseRule(Rule):
     def matches(self, notice: Notice, kind: Kind) -> bool:
         if kind == "finding":
             return self.rule.matches(notice, kind) or self.names_cause_of(notice)
+        warnings = [notice]
+        if notice.code in _OF_ROLLOUTS and self.release.custom.rollouts:
+            # Users may have accepted the warning from the time when Rollouts did not run.
+            warnings += CustomResources(self.release.left_out, self.release.table).warnings()
         # A warning stays accepted when a new variable has one of its words as a value.
         return any(
             self.rule.matches(version.reworded(version.replace("drain-all", name)), kind)
-            for version in (notice, notice.masked(self.mask))
+            for warning in warnings
+            for version in (warning, warning.masked(self.mask))
             for name in _DRAIN_ALL_NAMES
         )
 

@@ -5,11 +5,15 @@ from pathlib import Path
 import pytest
 
 from kactors.api.objects import field
+from kactors.evidence.acceptance import Acceptance, Rule, WarningText
+from kactors.resilience.accept_rules import for_release
+from kactors.resilience.diagnosis.references import wrong_references
 from kactors.resilience.diagnosis.services import broken_services
 from kactors.resilience.fixes.search import changed
 from kactors.resilience.inputs.intake import take_in
 from kactors.resilience.inputs.rollouts import retarget
 from kactors.resilience.patches import patch_of
+from kactors.resilience.terms import Severity
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import read_source
 from tests.resilience.checkouts import run, write
@@ -50,6 +54,7 @@ def redirected(release, fields):
     [
         ({"canary": {}}, ["25%", "25%"]),
         ({"canary": {"maxSurge": 0, "maxUnavailable": 1}}, [0, 1]),
+        ({"canary": {"maxSurge": "1", "maxUnavailable": "0"}}, ["1%", "0%"]),
         ({"canary": {"trafficRouting": {"istio": {}}}}, ["100%", 0]),
         ({"blueGreen": {"activeService": "web"}}, ["100%", 0]),
     ],
@@ -60,6 +65,16 @@ def test_a_rollout_replaces_pods_within_the_limits_of_its_strategy(strategy, lim
     assert [given["maxSurge"], given["maxUnavailable"]] == limits
     assert [warning.id for warning in intake.warnings] == ["rollout-as-deployment:web"]
     assert "Deployment" not in {obj["kind"] for obj in intake.given}
+
+
+@pytest.mark.parametrize(
+    "rule", [Rule("operator-not-run:Rollout-web"), WarningText("not tested: Rollout web")]
+)
+def test_what_has_accepted_an_untested_rollout_accepts_a_simulated_one(rule):
+    intake = intake_of(rollout())
+    acceptance = for_release(Acceptance((rule,)), intake.release, str)
+    assert acceptance.accepts(intake.warnings[0], "warning")
+    assert not acceptance.unused([], intake.warnings)
 
 
 @pytest.mark.parametrize(
@@ -112,6 +127,13 @@ def test_services_may_select_the_labels_that_the_controller_adds():
     release = intake_of(web).release
     assert [port.host for port in release.ports] == ["web.default"]
     assert not [*broken_services(release)]
+
+
+@pytest.mark.parametrize(("name", "count"), [("web", 0), ("active", 1)])
+def test_the_service_of_a_strategy_must_be_among_those_of_the_release(name, count):
+    release = intake_of(rollout(blueGreen={"activeService": name})).release
+    severities = [diagnosis.severity for diagnosis in wrong_references(release)]
+    assert severities == [Severity.OUTAGE] * count
 
 
 def test_the_patch_of_a_container_has_the_whole_list_without_defaults():

@@ -18,6 +18,7 @@ from kactors.resilience.inputs.custom_resources import ANY, Product, title_of
 from kactors.resilience.inputs.program_settings import has_name
 from kactors.resilience.inputs.release import Release, Workload, identity_of
 from kactors.resilience.inputs.resource_table import matches, values_at
+from kactors.resilience.inputs.rollouts import is_rollout
 from kactors.resilience.inputs.stand_ins import has_valid_name, needs_of
 from kactors.resilience.patches import patch_of
 from kactors.resilience.terms import Cause, Diagnosis, Fix, Severity
@@ -93,7 +94,8 @@ def _wrong_backend(release: Release, backend: Backend) -> Iterator[Diagnosis]:
         is_sure &= services[name]["spec"]["type"] != "ExternalName"
         right = None if ports[name][1:] else {"port": {"number": ports[name][0]["port"]}}
     else:
-        is_own = is_own_name(release, name)
+        # The Services of a Rollout select its own pods, so they are with the release's others.
+        is_own = is_own_name(release, name) or (is_rollout(obj) and bool(services))
         near = get_close_matches(name, fitting or services, n=1, cutoff=0.5 if is_own else 0.85)
         moved = [s for s in release.of_kind("Service") if name_of(s) == name]
         right = {"name": near[0]} if near and fitting and not moved else None

@@ -80,7 +80,7 @@ def as_deployment(rollout: Object, holder: Object) -> Object:
         spec["selector"] = spec.get("selector") or field(holder, "spec", "selector")
     limits = {"maxSurge": "100%", "maxUnavailable": 0}
     if _has_limits(rollout):
-        limits = {key: canary[key] for key in limits if key in canary}
+        limits = {key: _limit(canary[key]) for key in limits if key in canary}
     spec = _with_other_hash(spec) | {"strategy": {"type": "RollingUpdate", "rollingUpdate": limits}}
     metadata = deep_copy(rollout["metadata"])
     deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}
@@ -92,6 +92,11 @@ def as_deployment(rollout: Object, holder: Object) -> Object:
     if isinstance(annotations := metadata.get("annotations") or {}, dict):
         metadata["annotations"] = annotations | {_MARK: "true"}
     return deployment
+
+
+def _limit(value: Any) -> Any:
+    """Return a limit for a Deployment; the controller reads a number in quotes as a percentage."""
+    return f"{value}%" if isinstance(value, str) and value.isdecimal() else value
 
 
 def _has_limits(rollout: Object) -> bool:
