@@ -17,6 +17,7 @@ from typing import Any, Final
 import yaml
 
 OUTPUT: Final = Path(__file__).parents[1] / "kactors/resilience/inputs/gitops/schemas.json.gz"
+_PROSE: Final = ("description", "message")
 _FLUX: Final = "config/crd/bases/"
 _ARGO_CD: Final = ("manifests/crds/application-crd.yaml", "manifests/crds/applicationset-crd.yaml")
 
@@ -35,13 +36,15 @@ def _definitions(clone: str) -> Iterator[Any]:
             yield yaml.load(_git(clone, "show", f"{revision}:{file}"), yaml.CSafeLoader)
 
 
-def _without_descriptions(value: Any) -> Any:
+def _without_prose(value: Any) -> Any:
+    if isinstance(value, list):
+        return list(map(_without_prose, value))
     if not isinstance(value, dict):
         return value
     return {
-        key: _without_descriptions(member)
+        key: _without_prose(member)
         for key, member in value.items()
-        if key != "description" or isinstance(member, dict)  # a field may have that name
+        if key not in _PROSE or isinstance(member, dict)  # a field may have such a name
     }
 
 
@@ -50,7 +53,7 @@ def main(clones: list[str]) -> None:
     schemas: dict[str, Any] = {}
     for spec in (crd["spec"] for clone in clones for crd in _definitions(clone)):
         for version in spec["versions"]:
-            schema = _without_descriptions(version["schema"]["openAPIV3Schema"])
+            schema = _without_prose(version["schema"]["openAPIV3Schema"])
             schema["properties"].pop("status", None)
             schemas.setdefault(f"{spec['group']}/{version['name']}/{spec['names']['kind']}", schema)
     OUTPUT.write_bytes(gzip.compress(json.dumps(schemas, sort_keys=True).encode(), mtime=0))

@@ -113,6 +113,7 @@ class Source:
             packaged chart has a path as if the archive were unpacked.
         chart: the chart that has rendered them, if any.
         original: the chart's objects before ``post_render``, if there is one.
+        referrers: the objects of Flux on the way to them, whose references were followed.
     """
 
     objects: tuple[Object, ...]
@@ -120,6 +121,7 @@ class Source:
     origins: Origins = attrs.field(factory=dict)
     chart: Path | None = None
     original: "Source | None" = None
+    referrers: tuple[Object, ...] = ()
 
     def is_in_crds(self, obj: Object) -> bool:
         """Return whether an object is from a folder ``crds``, which Helm installs first."""

@@ -104,7 +104,7 @@ def test_an_application_overrides_its_kustomization(read):
         ),
         (application(chart="web", helm={"valueFiles": ["a"]}), "there is no values file"),
         (resource("Application"), "add spec.source.repoURL"),
-        (resource("HelmRelease"), "either chart or chartRef must be set"),
+        (resource("HelmRelease"), "failed rule: .*chartRef"),
         (helm_release(chartRef={"kind": "OCIRepository", "name": "x"}), "add its manifest"),
     ],
 )

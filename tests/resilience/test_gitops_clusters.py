@@ -5,11 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from kactors.resilience.inputs.gitops import kustomize
+from kactors.resilience.inputs.gitops import chart_sources, kustomize
+from kactors.resilience.inputs.lifecycle import read_lifecycle
 from kactors.resilience.inputs.reading import read_release
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import ChartOptions
 from tests.resilience.checkouts import (
+    CIPHERTEXT,
+    URL,
     application,
     flux_kustomization,
     helm_release,
@@ -25,6 +28,16 @@ from tests.resilience.releases import Web
 SETTINGS = {"substituteFrom": [{"kind": "ConfigMap", "name": "settings"}]}
 GIT = {"kind": "GitRepository", "name": "flux-system"}
 OCI = {"kind": "OCIRepository", "name": "web"}
+OCI_SOURCE = resource("OCIRepository", url="oci://charts.invalid/web", ref={"tag": "1.0.0"})
+ANY_HELM_RELEASE = resource("CustomResourceDefinition") | {
+    "apiVersion": "apiextensions.k8s.io/v1",
+    "spec": {
+        "group": "helm.toolkit.fluxcd.io", "names": {"kind": "HelmRelease"},
+        "versions": [{"name": "v2", "schema": {"openAPIV3Schema": {
+            "type": "object", "x-kubernetes-preserve-unknown-fields": True,
+        }}}],
+    },
+}  # fmt: skip
 
 
 def sized(size):
@@ -111,16 +124,42 @@ def test_a_file_that_the_cluster_does_not_build_is_named_and_not_used(read):
     assert "clusters/prod does not build, though it is in config/base/settings.yaml" in warnings
 
 
-def test_without_a_cluster_only_the_files_beside_a_helm_release_count(read):
-    source = resource("OCIRepository", url="oci://charts.invalid/web", ref={"tag": "1.0.0"})
-    write({"app/web.yaml": helm_release(chartRef=OCI), "sources/web.yaml": source})
-    with pytest.raises(InvalidScenario, match=r"sources/web\.yaml, as no cluster's entry point"):
-        read("app/web.yaml")
-    write({"app/source.yaml": source})
-    assert named(read("app/web.yaml"), "Deployment")
+def test_without_a_cluster_a_source_in_another_folder_is_used_with_a_warning(read):
+    write({"app/web.yaml": helm_release(chartRef=OCI), "sources/web.yaml": OCI_SOURCE})
+    assert "only in sources/web.yaml, and no cluster's" in warnings_of(read("app/web.yaml"))
+    Path("sources/web.yaml").rename("app/source.yaml")
+    assert not warnings_of(read("app/web.yaml"))
     write({"app/kustomization.yaml": {"resources": ["web.yaml"]}})
-    with pytest.raises(InvalidScenario, match=r"not taken from app/source\.yaml"):
+    with pytest.raises(InvalidScenario, match=r"only in app/source\.yaml"):
         read("app/web.yaml")
+
+
+def test_a_source_that_the_cluster_lacks_still_has_the_url_of_a_chart(read, monkeypatch):
+    urls = []
+    monkeypatch.setattr(
+        chart_sources, "_pulled", lambda url, *_: urls.append(url) or Path("../charts/web")
+    )
+    sources = [resource("HelmRepository", "r"), OCI_SOURCE]
+    write(FLEET | {"apps/web.yaml": helm_release(), "sources/all.yaml": sources})
+    assert "though it is in sources/all.yaml" in warnings_of(read("apps/web.yaml", charts=None))
+    assert urls == ["https://charts.invalid"]
+    write({"apps/web.yaml": helm_release(chartRef=OCI)})
+    with pytest.raises(InvalidScenario, match="clusters/prod does not build"):
+        read("apps/web.yaml")
+
+
+def test_a_reference_is_a_finding_if_it_dangles_only_since_a_change(read):
+    write(FLEET)
+    old = read("apps/web.yaml")
+    write({"apps/web.yaml": helm_release(dependsOn=[{"name": "database"}])})
+    new = read("apps/web.yaml")
+
+    def lost(earlier):
+        lifecycle = read_lifecycle(new.source.chart, new.options, new.source, earlier)
+        return [diagnosis.detail for diagnosis in lifecycle.diagnoses]
+
+    assert lost(old.source) == ["HelmRelease database", "HelmRepository r"]
+    assert lost(new.source) == lost(old.source.original) == []
 
 
 def test_a_flux_instance_joins_the_folders_of_its_cluster(read):
@@ -212,8 +251,7 @@ def test_flux_appends_a_revision_to_the_version_of_a_chart(read, settings, flag,
     release = helm_release(chartRef=OCI)
     if settings is not None:
         release = helm_release(chart={"spec": {"chart": "web", "sourceRef": GIT} | settings})
-    source = resource("OCIRepository", url="oci://charts.invalid/web", ref={"tag": "1.0.0"})
-    write({"app.yaml": [release, source], "flags.yaml": {"args": [flag]}})
+    write({"app.yaml": [release, OCI_SOURCE], "flags.yaml": {"args": [flag]}})
     reading = read("app.yaml")
     assert named(reading, "ConfigMap", "version")["data"] == {"a": version}
     assert ("Flux appends a digest" in warnings_of(reading)) == ("+" in version)
@@ -230,7 +268,7 @@ def test_flux_appends_a_revision_to_the_version_of_a_chart(read, settings, flag,
         ),
         (helm_release(interval="1d"), "spec.interval in body should match"),
         (helm_release(upgrade={"crds": "Replace"}), "Unsupported value"),
-        (helm_release(chartRef=OCI, chart=helm_release()["spec"]["chart"]), "either chart or"),
+        (helm_release(chartRef=OCI, chart=helm_release()["spec"]["chart"]), "failed rule"),
         ([helm_release(), resource("HelmRepository", "r", secret="a")], "lacks: spec.secret"),
         (flux_kustomization("web", "web", namespace="a"), "lacks: spec.namespace"),
         (flux_kustomization("web", "web", postBuild={"substitute": {"A": 1}}), "of type string"),
@@ -269,16 +307,17 @@ def test_only_a_sync_on_the_server_refuses_an_unknown_field(read, path, choice):
         read(path, choice)
 
 
+def test_a_crd_anywhere_in_the_repository_may_allow_a_newer_field(read):
+    write({"web.yaml": helm_release(new=True)})
+    with pytest.raises(InvalidScenario, match="add the CRD to the repository"):
+        read("web.yaml")
+    write({"crds/flux.yaml": ANY_HELM_RELEASE})
+    assert "were ignored: spec.new" in warnings_of(read("web.yaml"))
+
+
 def test_the_crd_that_a_cluster_builds_wins_over_the_known_one(read):
-    anything = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
-    definition = resource("CustomResourceDefinition") | {
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "spec": {
-            "group": "helm.toolkit.fluxcd.io", "names": {"kind": "HelmRelease"},
-            "versions": [{"name": "v2", "schema": {"openAPIV3Schema": anything}}],
-        },
-    }  # fmt: skip
-    write(FLEET | {"clusters/prod/crd.yaml": definition, "apps/web.yaml": helm_release(new=True)})
+    write(FLEET | {"clusters/prod/crd.yaml": ANY_HELM_RELEASE})
+    write({"apps/web.yaml": helm_release(new=True)})
     assert "were ignored: spec.new" in warnings_of(read("apps"))
     write({"apps/web.yaml": helm_release() | {"apiVersion": "helm.toolkit.fluxcd.io/v2beta2"}})
     with pytest.raises(InvalidScenario, match="lacks the version v2beta2: use v2"):
@@ -308,3 +347,30 @@ def test_names_lead_through_a_chart_to_the_child_of_its_child():
     options = ChartOptions(release="team/shop")
     reading = read_release(Path("root"), options, "team/shop", None, lambda: Path("..").resolve())
     assert reading.application == "team/shop"
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"values": None, "dependsOn": None, "install": {"remediation": None}},
+        {"install": {"remediation": {"retries": "${RETRY_COUNT}"}}, "maxHistory": "${KEEP_COUNT}"},
+        {"suspend": "${IS_OFF}", "timeout": "${MINUTES}m", "upgrade": {"force": "${FORCE:=true}"}},
+        {"values": {"password": CIPHERTEXT}, "timeout": CIPHERTEXT},
+    ],
+    ids=["null", "numbers", "variables", "encrypted"],
+)
+def test_a_crd_does_not_refuse_what_only_the_cluster_knows(read, spec):
+    write({"web.yaml": helm_release(**spec) | {"sops": {"version": "3.9.0"}}})
+    assert named(read("web.yaml"), "Deployment")
+
+
+@pytest.mark.parametrize("path", ["apps/*", "overlay"])
+def test_the_parent_that_drops_a_field_may_have_a_generator_or_an_overlay(read, path):
+    generator = {"git": {"repoURL": URL, "revision": "HEAD", "directories": [{"path": path}]}}
+    template = application("{{path.basename}}", path="{{path}}")
+    write({
+        "root.yaml": resource("ApplicationSet", "root", generators=[generator], template=template),
+        "overlay/kustomization.yaml": {"resources": ["../apps/shop/web.yaml"]},
+        "apps/shop/web.yaml": application(chart="web", helm={"value": "a: 1"}),
+    })  # fmt: skip
+    assert "Argo CD's sync drops them" in warnings_of(read("apps/shop/web.yaml"))

@@ -45,7 +45,7 @@ def test_a_helm_release_that_its_kustomization_omits_is_read_alone(read, index):
 def test_a_named_helm_release_must_render_even_with_workloads_beside_it(read):
     write({"web.yaml": resource("HelmRelease"), "api.yaml": Web("api").objects})
     write({"kustomization.yaml": {"resources": ["./web.yaml", "api.yaml"]}})
-    with pytest.raises(InvalidScenario, match="either chart or chartRef must be set"):
+    with pytest.raises(InvalidScenario, match=r"failed rule: .*chartRef"):
         read("web.yaml")
 
 

@@ -13,6 +13,7 @@ from kactors.api.patch.merge_patch import apply_merge_patch
 from kactors.api.volume_binding import default_storage_class
 from kactors.cluster.manifests import zonal_disks
 from kactors.evidence.notice import Notice
+from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.intake import Intake, InvalidObjects, with_namespace
 from kactors.resilience.inputs.prerequisites import (
     early_hooks,
@@ -21,7 +22,7 @@ from kactors.resilience.inputs.prerequisites import (
     unknown_kinds,
 )
 from kactors.resilience.inputs.release import identity_of
-from kactors.resilience.terms import INSTALL, Diagnosis, Refusal
+from kactors.resilience.terms import INSTALL, Cause, Diagnosis, Refusal, Severity
 from kactors.scenario.charts.rendering import excuse_for, reason_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Source, chart_at, read_source
@@ -55,7 +56,7 @@ class Lifecycle:
         upgrades: the objects that the chart renders for an upgrade, by its event.
         previous: the objects of the old release; None if there is none.
         previous_given: those objects without their defaults.
-        diagnoses: those with CRDs and Namespaces, which the simulation provides in any case.
+        diagnoses: those with CRDs, Namespaces and Flux's references, which no simulation shows.
         warnings: the limits of the renderings for upgrades.
     """
 
@@ -147,8 +148,9 @@ def read_lifecycle(
         # Without the label, the objects of a bare chart would count as plain manifests.
         origin = {"metadata": {"labels": {HELM_RELEASE: options.release}}}
         previous = tuple(apply_merge_patch(obj, origin) for obj in old.objects)
+    lost = list(lost_references(source, old))
     if not chart_at(path) or not source.objects:
-        return Lifecycle(deployer=options.deployer, previous=previous)
+        return Lifecycle(deployer=options.deployer, previous=previous, diagnoses=lost)
     # Argo CD applies CRDs and Namespaces like all objects, and before those that need them.
     by_helm, namespace = options.deployer is not Deployer.ARGO_CD, options.namespace or "default"
     # Flux applies the objects beside a HelmRelease before its chart.
@@ -187,9 +189,28 @@ def read_lifecycle(
         upgrades=upgrades,
         previous=previous,
         refusals=refusals,
-        diagnoses=diagnoses,
+        diagnoses=[*lost, *diagnoses],
         warnings=list(dict.fromkeys(warnings)),
     )
+
+
+def lost_references(source: Source, old: Source | None) -> Iterator[Diagnosis]:
+    """Yield the sources and dependencies that an object of Flux lacks only since a change.
+
+    One that was missing before probably comes from outside the repository.
+    """
+    if old is None:
+        return
+    known, earlier = {warning.id for warning in old.ignored}, set(map(title_of, old.referrers))
+    users = {title_of(obj): obj for obj in source.referrers if title_of(obj) in earlier}
+    for warning in source.ignored:
+        is_new = warning.code == "source-not-found" and warning.id not in known
+        if is_new and (user := users.get(warning.fields["object"])):
+            yield Diagnosis(
+                Severity.BROKEN, Cause.MISSING_OBJECT, str(warning), user,
+                detail=warning.fields["source"], effect="Flux waits for it forever",
+                remedy="add it to the cluster, or correct the reference",
+            )  # fmt: skip
 
 
 def _as_sent(upgrade: Sequence[Object], installation: Sequence[Object]) -> Iterator[Object]:

@@ -111,7 +111,16 @@ class Flux:
         return best
 
     def _source(self, reference: Fields, user: Manifest, kind: str = "") -> Manifest | None:
+        """Return a source, or else a file's version of it, which still says where a chart is."""
         source = self._find(reference, user, kind)
+        if source is None and not self.is_surveying:
+            name, namespace = reference.text("name"), reference.text("namespace") or user.namespace
+            candidates = (
+                other
+                for other in self.space.repository.manifests(reference.text("kind") or kind, name)
+                if other.name == name and (not namespace or other.namespace in {"", namespace})
+            )
+            source = next((m for m in candidates if not kustomize.is_omitted(m.origin.file)), None)
         return source and self._admitted(source)
 
     def _absence(self, reference: Fields, user: Manifest, kind: str) -> str:
@@ -125,7 +134,7 @@ class Flux:
             return f"{text}, which the repository lacks{place}"
         if self.cluster is None:
             return (
-                f"{text}, which was not taken from {listed(files)}, as no cluster's entry point "
+                f"{text}, which is only in {listed(files)}, and no cluster's entry point "
                 f"leads to {user.origin.file}"
             )
         text += f", which the cluster at {self.cluster.entry} does not build{place}"
@@ -164,6 +173,7 @@ class Flux:
         """Report a missing object, other than those which the installation of Flux creates."""
         kind, name = reference.text("kind") or kind, reference.required("name")
         is_generated = name == BOOTSTRAP_SOURCE or kind == "ExternalArtifact"
+        self.space.referrers += [user] if self.cluster else []
         if not is_generated and not self._find(reference, user, kind):
             self._refuse_slip(reference, user, kind)
             text = f"{user} refers to {self._absence(reference, user, kind)}"
@@ -357,12 +367,14 @@ class Flux:
         """
         template, user = spec.map("chart").map("spec"), release
         if (reference := spec.map("chartRef")).data:
-            if (source := self._source(reference, release)) is None:
+            source = self._source(reference, release)
+            if source is None or (self.cluster and not self._find(reference, release)):
                 self._refuse_slip(reference, release, kind := reference.text("kind"))
                 raise InvalidScenario(
                     f"{spec.owner} refers to {self._absence(reference, release, kind)}: add its "
                     "manifest to the cluster, or to the HelmRelease's folder and kustomization"
                 )
+            self._check_source(reference, release)
             template, user = source.fields(), source
             if source.obj["kind"] == "OCIRepository":
                 url, _, name = template.required("url").rstrip("/").rpartition("/")

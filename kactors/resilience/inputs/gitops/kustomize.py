@@ -77,6 +77,11 @@ def mentions(folder: Path, file: Path) -> bool:
     return any(shortened(folder / name) == file for name in names if name.endswith(file.name))
 
 
+def is_omitted(file: Path) -> bool:
+    """Return whether the kustomization beside a file does not have it as a resource."""
+    return is_kustomization(file.parent) and file not in included_by(file.parent)
+
+
 def included_by(*starts: Path, repository: Repository | None = None) -> set[Path]:
     """Return paths with the files and folders from which their builds take objects.
 

@@ -89,7 +89,9 @@ class Repository:
         """Return the objects of a kind in the well-formed files that contain a word."""
         line, manifests = re.compile(rf"kind\W+{re.escape(kind)}\b"), []
         for file, text in self.texts.items():
-            if word in text and line.search(text) and "openAPIV3Schema" not in text:
+            # Files with CRDs are large, and mention the kinds that they define.
+            is_fitting = ("openAPIV3Schema" in text) == (kind == "CustomResourceDefinition")
+            if word in text and is_fitting and line.search(text):
                 with suppress(MalformedManifest):
                     for obj, number in manifest_entries(text, str(file), strict=False):
                         if obj["kind"] == kind and obj["metadata"].get("name"):

@@ -10,6 +10,7 @@ import gzip
 import json
 import re
 from collections.abc import Iterable
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -22,11 +23,14 @@ from kactors.api.redaction import Redactor
 from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops.fields import Manifest
+from kactors.resilience.inputs.gitops.kustomize import included_by
+from kactors.resilience.inputs.gitops.repository import Repository, shortened
 from kactors.resilience.inputs.gitops.variables import is_unknown
 from kactors.resilience.inputs.gitops.workspace import Workspace
 from kactors.resilience.terms import as_field
 from kactors.scenario.charts.api import type_of
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.kustomizations import is_kustomization
 from kactors.scenario.manifest_files import leaves_of
 
 #: The releases from which tools/extract_gitops_schemas.py has taken the schemas.
@@ -44,35 +48,47 @@ def _built_in() -> dict[str, CustomStructure]:
     return {name: CustomStructure(schema) for name, schema in json.loads(data).items()}
 
 
-def _structure_of(obj: Object, others: Iterable[Manifest]) -> tuple[CustomStructure | None, str]:
-    """Return the schema of an object's version, and its name; a cluster's own CRD wins."""
+def _defines(crd: Manifest, obj: Object) -> bool:
+    defined = field(crd.obj, "spec", "group"), field(crd.obj, "spec", "names", "kind")
+    wanted = obj["apiVersion"].rpartition("/")[0], obj["kind"]
+    return crd.obj["kind"] == "CustomResourceDefinition" and defined == wanted
+
+
+def _structure_of(obj: Object, crd: Manifest | None) -> tuple[CustomStructure | None, str]:
+    """Return the schema of an object's version in a CRD or else the built-in one, and its name."""
     group, _, version = obj["apiVersion"].rpartition("/")
-    for other in others:
-        defined = field(other.obj, "spec", "group"), field(other.obj, "spec", "names", "kind")
-        if other.obj["kind"] == "CustomResourceDefinition" and defined == (group, obj["kind"]):
-            versions = {entry.text("name"): entry for entry in other.fields().maps("versions")}
-            if version not in versions:
-                raise InvalidScenario(
-                    f"the CRD of {obj['kind']} in {other.origin.file} lacks the version {version}: "
-                    f"use {listed(versions)}"
-                )
-            schema = versions[version].map("schema").get("openAPIV3Schema", dict)
-            return CustomStructure(schema), f"the CRD in {other.origin.file}"
-    return _built_in().get(type_of(obj)), f"the CRD of {_RELEASES.get(group, group)}"
+    if crd is None:
+        return _built_in().get(type_of(obj)), f"the CRD of {_RELEASES.get(group, group)}"
+    versions = {entry.text("name"): entry for entry in crd.fields().maps("versions")}
+    if version not in versions:
+        raise InvalidScenario(
+            f"the CRD of {obj['kind']} in {crd.origin.file} lacks the version {version}: "
+            f"use {listed(versions)}"
+        )
+    schema = versions[version].map("schema").get("openAPIV3Schema", dict)
+    return CustomStructure(schema), f"the CRD in {crd.origin.file}"
+
+
+def _leads_to(repository: Repository, path: str, file: Path) -> bool:
+    """Return whether the path of a source, or the pattern of a generator, has a file."""
+    folder = repository.root / path.lstrip("/")
+    if is_kustomization(folder) and shortened(file) in included_by(folder, repository=repository):
+        return True
+    return any(parent.match(str(folder)) or parent == folder for parent in file.resolve().parents)
 
 
 def _drops_unknown_fields(space: Workspace, manifest: Manifest) -> bool:
     """Return whether Argo CD applies an object, and on the client's side."""
     parents = [space.application] if space.application else []
     if not parents and manifest.obj["apiVersion"].startswith("argoproj.io/"):
-        repository, file = space.repository, manifest.origin.file.resolve()
         parents = [
             parent
-            for parent in repository.applications("Application")
+            for parent in space.repository.applications("Application", "ApplicationSet")
             for keys, path in leaves_of(parent.obj.get("spec"))
-            if keys[-1] == "path" and file.is_relative_to(repository.root / str(path))
+            if keys[-1] == "path" and _leads_to(space.repository, str(path), manifest.origin.file)
         ]
-    options = [manifest.obj["metadata"], *(field(p.obj, "spec", "syncPolicy") for p in parents)]
+    specs = (field(p.obj, "spec", "template", "spec") or p.fields().data for p in parents)
+    options = [manifest.obj["metadata"], *(field(spec, "syncPolicy") for spec in specs)]
     return bool(parents) and "ServerSideApply=true" not in str(options)
 
 
@@ -80,13 +96,29 @@ def admitted(space: Workspace, manifest: Manifest, others: Iterable[Manifest] = 
     """Return an object as its controller gets it, but without defaults.
 
     Args:
-        others: objects of its cluster, which may include its CRD.
+        others: objects of its cluster, which may include its CRD; that one alone counts.
 
     Raises:
         InvalidScenario: the API server would refuse it.
     """
+    if own := next((other for other in others if _defines(other, manifest.obj)), None):
+        return _validated(space, manifest, own)
+    try:
+        return _validated(space, manifest, None)
+    except InvalidScenario as problem:
+        # The cluster may run a release that is newer than the built-in schemas.
+        for crd in space.repository.manifests("CustomResourceDefinition", manifest.obj["kind"]):
+            if _defines(crd, manifest.obj):
+                with suppress(InvalidScenario):
+                    return _validated(space, manifest, crd)
+        raise InvalidScenario(
+            f"{problem}. If your cluster's CRD accepts that, add the CRD to the repository"
+        ) from None
+
+
+def _validated(space: Workspace, manifest: Manifest, definition: Manifest | None) -> Manifest:
     title, given = f"{manifest} in {manifest.origin.file}", manifest.obj
-    structure, crd = _structure_of(given, others)
+    structure, crd = _structure_of(given, definition)
     if structure is None:
         text = f"{title} was not validated, as {crd} has no version {given['apiVersion']}"
         space.warnings.append(Notice("crd-not-satisfied", text, object=manifest, names="version"))

@@ -87,7 +87,13 @@ def read_application(
             f"were not rendered for upgrades: {listed(o.release for o, _ in rendering.charts)}"
         )
         space.warnings.append(Notice("charts-combined", text))
-    source = attrs.evolve(source, ignored=tuple(dict.fromkeys(space.warnings)))
+    referrers = source_of(space.referrers)
+    source = attrs.evolve(
+        source,
+        ignored=tuple(dict.fromkeys(space.warnings)),
+        origins={**referrers.origins, **source.origins},
+        referrers=referrers.objects,
+    )
     return Reading(
         source,
         options,

@@ -31,7 +31,9 @@ _WARNINGS: Final = {
     "function": "string functions of variables were ignored",
 }
 _SWITCH: Final = "kustomize.toolkit.fluxcd.io/substitute"
-_NUMERIC_KEY: Final = re.compile(r"(^port|Port|[rR]eplicas|Count|^number|^runAs\w+|^fsGroup)$")
+_NUMERIC_KEY: Final = re.compile(
+    r"(^port|Port|[rR]eplicas|Count|^number|^runAs\w+|^fsGroup|^retries|^maxHistory)$"
+)
 #: Values that pass validation, by the last word of a field's or a variable's name.
 _PLACEHOLDERS: Final = {
     "cidrs?|subnet|ranges?": "192.0.2.0/24",

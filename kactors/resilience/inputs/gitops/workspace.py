@@ -106,6 +106,7 @@ class Workspace:
             manifest that refers to it.
         redactor: knows the Secrets from which charts take values, which helm's errors may quote.
         application: the Application of Argo CD that applies the objects which are being read.
+        referrers: the objects of Flux whose sources and dependencies were sought in a cluster.
     """
 
     repository: Repository
@@ -118,6 +119,7 @@ class Workspace:
     stand_ins: dict[Path, Path | Origin] = attrs.field(factory=dict)
     redactor: Redactor = attrs.field(factory=Redactor)
     application: Manifest | None = None
+    referrers: list[Manifest] = attrs.field(factory=list)
 
     def new_folder(self) -> Path:
         """Return an empty temporary folder."""
