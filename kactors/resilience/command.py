@@ -23,6 +23,7 @@ from kactors.resilience.inputs.lifecycle import (
     Lifecycle,
     cluster_objects,
     dump_at,
+    lost_references,
     read_lifecycle,
 )
 from kactors.resilience.inputs.reading import Reading, read_release, unrendered, with_notes
@@ -139,7 +140,11 @@ def check_of(path: Path, new: Reading, earlier: Earlier, options: Mapping[str, A
     source, old, search = new.source, earlier.source, None
     file = options["baseline"]
     baseline = Baseline.parse(file.read_bytes(), str(file)) if file else earlier.baseline
-    lifecycle = Lifecycle(deployer=new.options.deployer, previous=old.objects if old else None)
+    lifecycle = Lifecycle(
+        deployer=new.options.deployer,
+        previous=old.objects if old else None,
+        diagnoses=list(lost_references(source, old)),
+    )
     origins, locate = source.origins, new.in_repository
     if locate:
         origins = {key: locate(origin) for key, origin in origins.items()}

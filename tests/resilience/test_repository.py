@@ -611,3 +611,11 @@ def test_the_action_checks_a_shallow_checkout_against_the_base(tmp_path):
     assert "| config | not checked |" in (tmp_path / "GITHUB_STEP_SUMMARY").read_text()
     outputs = dict(line.split("=") for line in (tmp_path / "GITHUB_OUTPUT").read_text().split())
     assert json.loads(Path(outputs["sarif"]).read_text())["runs"][0]["results"]
+
+
+def test_a_dependency_of_plain_manifests_that_a_change_leaves_dangling_fails():
+    commit({"web/web.yaml": Web().objects, "cluster/web.yaml": flux_kustomization("web", "web")})
+    write({"cluster/web.yaml": flux_kustomization("web", "web", dependsOn=[{"name": "database"}])})
+    status, _, result = survey("--from=HEAD")
+    assert status == 1
+    assert any("missing-object" in identifier for identifier in ids_of(result))
