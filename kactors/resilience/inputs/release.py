@@ -275,9 +275,16 @@ class Release:
         """Return the objects of a kind that an installation leaves, in one namespace or all."""
         return [
             obj
-            for obj in self.objects
-            if obj["kind"] == kind and namespace in {None, namespace_of(obj)} and stays(obj)
+            for obj in self._by_kind.get(kind, ())
+            if namespace is None or namespace == namespace_of(obj)
         ]
+
+    @cached_property
+    def _by_kind(self) -> dict[str, list[Object]]:
+        by_kind: dict[str, list[Object]] = {}
+        for obj in filter(stays, self.objects):
+            by_kind.setdefault(obj["kind"], []).append(obj)
+        return by_kind
 
     def namespace_labels(self, name: str) -> dict[str, str]:
         """Return the labels that a namespace is known to have."""
