@@ -75,10 +75,12 @@ def test_only_work_that_the_release_cannot_notice_is_left_out(edits, dns, lean):
     assert (has_dns(scenario), scenario.topology.lean) == (dns, lean)
 
 
-def test_real_programs_get_the_whole_cluster():
+def test_real_programs_and_the_exact_level_get_the_whole_cluster():
     installation = installation_of(edited())
-    scenario = attrs.evolve(installation.scenario, images=("images",))
-    assert with_shortcuts(scenario, [installation.release]) is scenario
+    exact = attrs.evolve(installation.scenario.topology, detail="exact")
+    for change in ({"images": ("images",)}, {"topology": exact}):
+        scenario = attrs.evolve(installation.scenario, **change)
+        assert with_shortcuts(scenario, [installation.release]) is scenario
 
 
 @pytest.mark.slow
@@ -212,6 +214,7 @@ class Found:
         ({"stops-too-early": "rollout drain", "no-budget": "upgrade"}, []),
         ({"no-budget": "drain", "not-spread": "upgrade node-loss"}, []),
         ({"too-few-replicas": "node-loss", "update-strategy": "rollout"}, []),
+        ({"too-few-replicas": "node-loss", "budget-blocks": "drain"}, []),
         ({"no-budget": "drain", "immutable-field": "helm-upgrade"}, []),
     ],
 )

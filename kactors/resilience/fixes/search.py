@@ -7,8 +7,8 @@ own, and those of a workload are tried together. A fix that breaks the installat
 is taken back, and so is one that trades mere advice for an outage in each rollout. At the end all
 events are run with all fixes.
 
-A budget can help only in drains, and a spread rule only in drains and losses. So these fixes share
-a trial with one that other events verify, and count as applied after it. If such a trial shows
+A new budget can help only in drains, and a spread rule only in drains and losses. So these fixes
+share a trial with one that other events verify, and count as applied after it. If the trial shows
 harm, or their values change more, the fixes are tried one by one after all.
 """
 
@@ -44,8 +44,9 @@ _ORDER: Final = list(Cause)
 #: Their fixes stop an old pod first, which the fix of the resulting outage would undo.
 _NEED_A_GAP: Final = (Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE)
 _OF_BUDGETS: Final = (Cause.NO_BUDGET, Cause.BUDGET_BLOCKS)
-#: The fixes that can help only in some events, in the order in which they count as applied.
-_HELPS_IN: Final = {Cause.NOT_SPREAD: (*DRAINS, *LOSSES), **dict.fromkeys(_OF_BUDGETS, DRAINS)}
+#: The fixes that can help only in some events, in the order in which they count as applied. That of
+#: a budget that blocks is not among them, since a further replica may do its work.
+_HELPS_IN: Final = {Cause.NOT_SPREAD: (*DRAINS, *LOSSES), Cause.NO_BUDGET: DRAINS}
 _REMAINED: Final = "the finding remained"
 
 

@@ -45,6 +45,7 @@ from kactors.resilience.runs.events import (
 )
 from kactors.resilience.runs.impact import Impact, Second, WaitReason
 from kactors.resilience.runs.installation import WORKLOAD, Installation
+from kactors.resilience.runs.shortcuts import allows_shortcuts
 from kactors.resilience.runs.slow_starts import SlowStarts
 from kactors.resilience.runs.steady_calls import SteadyCalls
 from kactors.scenario.runner.ground_truth import Change
@@ -123,6 +124,7 @@ class Observation:
             for w in self._workloads
         }
         self._has_helm = any(isinstance(step, HelmUpgrade) for step in event.scenario.script)
+        self._may_rest = allows_shortcuts(event.scenario)
         self._serving: dict[str, list[int]] = {label: [] for label in self._ports}
         #: The uids of the pods that served last, and the seconds in which all of them had changed.
         self._last_serving: dict[str, set[str]] = {}
@@ -242,11 +244,9 @@ class Observation:
             for uid in serving:
                 self._has_served.setdefault(uid, environment.clock.now_s)
         healthy = set[str]().union(*self._last_serving.values()).difference(self._stopped_s)
-        if self._installation.images:  # a real program may fail any call
-            healthy.clear()
         zero_s = environment.world.time - environment.clock.now_s
         for traffic, labels in self._traffic:
-            for began_s, call in traffic.take(healthy):
+            for began_s, call in traffic.take(healthy if self._may_rest else None):
                 called = annotations_of(self._pod_of(call) or {}).get(WORKLOAD, "")
                 for owner in [called] if called in labels else labels:
                     if owner in self._calls:  # the upgrade before may have left it no pod

@@ -11,6 +11,7 @@ import attrs
 
 from kactors.api.objects import Object
 from kactors.cluster.dns import node_local_dns_manifests
+from kactors.cluster.topology import EXACT
 from kactors.resilience.inputs.release import Release
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -27,13 +28,18 @@ _QUIET_KNOBS: Final = {
 _LEASES: Final = frozenset({"leases", "leases/*", "*", "*/*"})
 
 
+def allows_shortcuts(scenario: Scenario) -> bool:
+    """Return whether work may be left out; a real program may read anything, and fail any call."""
+    return not scenario.images and scenario.topology.detail != EXACT
+
+
 def with_shortcuts(scenario: Scenario, releases: Collection[Release]) -> Scenario:
     """Return the scenario of an installation without the work that nobody would notice.
 
     Args:
         releases: all that will be installed in its cluster.
     """
-    if scenario.images:  # a real program may read or look up anything
+    if not allows_shortcuts(scenario):
         return scenario
     if not any(map(_needs_dns, releases)):
         # The Service stays, since it occupies a name and an address.

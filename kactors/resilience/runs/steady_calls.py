@@ -41,11 +41,12 @@ class SteadyCalls:
         self._counted: list[tuple[float, Call]] = []
         truth.on_change.append(self._note_change)
 
-    def take(self, healthy: Container[str]) -> list[tuple[float, Call]]:
+    def take(self, healthy: Container[str] | None) -> list[tuple[float, Call]]:
         """Return the calls of the last second, each with the true time of its beginning.
 
         Args:
-            healthy: the uids of the pods that serve for certain, and are not being deleted.
+            healthy: the uids of the pods that serve for certain, and are not being deleted; None
+                if every call has to be made.
         """
         traffic = self._traffic
         while traffic.latest:
@@ -57,7 +58,7 @@ class SteadyCalls:
             self._alike = [*self._alike[1 - _ALIKE_MIN :], call]
         self._count_lull()
         is_settled = traffic.now() >= self._changed_s + _SETTLED_S
-        if not all(uid in healthy for uid in self._pods):
+        if healthy is None or not all(uid in healthy for uid in self._pods):
             self._end_lull()
         elif traffic.lull is None and is_settled and len(self._alike) == _ALIKE_MIN:
             traffic.lull, self._due_s = Event(), traffic.now() + self._spacing_s / 2
