@@ -174,8 +174,15 @@ def assert_fixes_are_no_regressions(objects, check, monkeypatch):
                 assert failing(result) == [], (count, bool(previous), fail_on, has_fixes)
 
 
+def guarded_single():
+    web = web_with(1)
+    web.budget["maxUnavailable"] = 0
+    return web.objects
+
+
 #: Releases in which one cause conceals others.
 CONCEALING = {
+    "guarded_single": guarded_single(),
     "bare_single": web_with(1, budget=False, spread=False, sleep_s=0).objects,
     "rolling_update_with_a_disk": MISTAKES["rolling_update_with_a_disk"].objects(),
 }
@@ -211,6 +218,37 @@ def test_an_earlier_outage_does_not_excuse_every_change(old, new):
     check = Check(events=("node-loss",), fixes=False, fail_on="mistake")
     baseline = baseline_of(check.run(deep_copy(old)))
     assert failing(attrs.evolve(check, baseline=baseline).run(deep_copy(new)))
+
+
+def replaced_at_once():
+    web = Web()
+    MISTAKES["one_pod_in_each_zone"].edit(web, False)
+    web.roll(maxSurge=0, maxUnavailable="100%")
+    return web.objects
+
+
+@pytest.mark.parametrize(
+    ("stuck", "new", "event"),
+    [
+        ("budget_needs_all_pods", web_with(1).objects, "drain"),
+        ("budget_needs_all_pods", web_with(2, budget=False).objects, "upgrade"),
+        ("one_pod_in_each_zone", replaced_at_once(), "rollout"),
+    ],
+    ids=["one replica", "no budget", "all pods at once"],
+)
+@small_cluster()
+def test_a_stuck_event_excuses_no_avoidable_outage(stuck, new, event):
+    check = Check(events=(event,), fixes=False, fail_on="mistake")
+    baseline = baseline_of(check.run(MISTAKES[stuck].objects()))
+    assert ("web", event) in attrs.evolve(check, baseline=baseline).run(
+        deep_copy(new)
+    ).failing_cells
+
+
+@small_cluster()
+def test_a_baseline_without_events_excuses_only_a_workload_that_did_not_come_up():
+    objects = [*Web().objects, *MISTAKES["two_zones_with_one_disk"].objects(name="db")]
+    assert baseline_of(Check(events=(), fixes=False).run(objects)).untested == {"db"}
 
 
 # -- names -----------------------------------------------------------------------------------------

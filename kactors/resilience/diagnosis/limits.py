@@ -115,10 +115,6 @@ class Cell(NamedTuple):
 
     def compared_with(self, impact: Impact) -> str:
         """Return how an impact is worse; empty if it is not."""
-        # A version that never becomes ready may have been harmless only as no rollout went on.
-        has_ended = not (impact.stuck or impact.unending)
-        if self.is_stuck and (has_ended or impact.event == "bad-rollout"):
-            return ""
         if impact.stuck and not self.is_stuck:
             return "it no longer ends"
         longest_s = self.outage_s and self.outage_s * _OUTAGE_FACTOR + _OUTAGE_SLACK_S
@@ -144,6 +140,7 @@ class Baseline:
         services: the Services and ports that were called, each with the label of its workload.
         mistakes: the events of the findings that were mistakes of the release itself.
         untested: the labels of the workloads that did not come up, or had no controller.
+        replicas: the number of replicas of each workload, by its label.
     """
 
     findings: Mapping[tuple[str, str, str | None], tuple[Severity, float]]
@@ -151,6 +148,7 @@ class Baseline:
     services: Mapping[tuple[Identity, int], str] = attrs.field(factory=dict)
     mistakes: Mapping[tuple[str, str, str | None], frozenset[str]] = attrs.field(factory=dict)
     untested: frozenset[str] = frozenset()
+    replicas: Mapping[str, int] = attrs.field(factory=dict)
 
     @classmethod
     def parse(cls, text: str | bytes, name: str) -> "Baseline":
@@ -185,12 +183,13 @@ class Baseline:
                 for key, entry in entries.items()
                 if entry.get("category", MISTAKE) == MISTAKE and not entry.get("hidden")
             }
-            untested = frozenset(w["name"] for w in document["workloads"] if _was_untested(w))
+            untested = frozenset(_untested_in(document))
+            replicas = {w["name"]: int(w.get("replicas", 0)) for w in document["workloads"]}
         except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
             raise InvalidScenario(
                 f"{name} is not a result of `kactors run PATH --json FILE` for manifests"
             ) from None
-        return cls(findings, cells, services, mistakes, untested)
+        return cls(findings, cells, services, mistakes, untested, replicas)
 
     def lost_services(self, release: Release) -> Iterator[Diagnosis]:
         """Yield the Services that were called, and that get no calls in a release."""
@@ -254,10 +253,12 @@ class Baseline:
         return cell.compared_with(impact) if cell and (label, impact.event) in self.cells else ""
 
 
-def _was_untested(workload: Any) -> bool:
-    kind = workload.get("kind")
-    has_pods = kind == "DaemonSet" or workload.get("replicas")
-    return kind == "Pod" or bool(has_pods and not workload["events"])
+def _untested_in(document: Any) -> Iterator[str]:
+    """Yield the labels for `Baseline.untested`; an empty row may only mean that no event ran."""
+    yield from (w["name"] for w in document["workloads"] if w.get("kind") == "Pod")
+    for notice in document.get("notices", ()):
+        if notice["code"] == "workload-not-tested" and notice["fields"].get("reason") == "down":
+            yield notice["fields"]["workload"]
 
 
 def _key_of(port: ServicePort) -> tuple[Identity, int]:

@@ -7,12 +7,12 @@ workload is no worse off for that, so the new finding is no regression.
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kactors.resilience.diagnosis.causes import is_near_miss
+from kactors.resilience.diagnosis.causes import evicted_at_once, is_near_miss, replaced_at_once
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.diagnosis.limits import Baseline, Scope
 from kactors.resilience.inputs.lifecycle import UPGRADE
 from kactors.resilience.inputs.release import Workload
-from kactors.resilience.runs.events import ROLLOUTS
+from kactors.resilience.runs.events import DRAINS, ROLLOUTS
 from kactors.resilience.runs.impact import Impact
 from kactors.resilience.runs.trial import Trial
 from kactors.resilience.terms import INSTALL, MISTAKE, Cause, Severity
@@ -71,13 +71,38 @@ def _was_concealed(
     def was_as_bad(impact: Impact) -> bool:
         if finding.cause in _OF_CALLS and _has_first_calls(baseline, label, impact):
             return True
+        if _is_price_of_ending(impact, workload, label, trial, baseline):
+            return True
         cell = baseline.cell_like(label, impact.event)
         if cell is None or cell.compared_with(impact):
             return False
-        return cell.is_stuck or (cell.outage_s > 0 and had_other_cause)
+        return bool(cell.is_stuck and impact.stuck) or (cell.outage_s > 0 and had_other_cause)
 
     row = trial.row(workload.label)
     return all(was_as_bad(row[event]) for event in finding.events)
+
+
+def _is_price_of_ending(
+    impact: Impact, workload: Workload, label: str, trial: Trial, baseline: Baseline
+) -> bool:
+    """Return whether an event was stuck, and now does only the harm that its end must bring."""
+    cell, installation = baseline.cell_like(label, impact.event), trial.installation
+    # A version that never becomes ready may have been harmless only as no rollout went on.
+    has_ended = impact.event == "bad-rollout" or not (impact.stuck or impact.unending)
+    if not (cell and cell.is_stuck and has_ended):
+        return False
+    if not impact.outage_s:
+        return True
+    if workload.kind != "DaemonSet" and workload.replicas < baseline.replicas.get(label, 0):
+        return False
+    pods = len(impact.nodes)
+    spare = pods - installation.assumptions.of(workload).needed(pods)
+    if not spare:
+        return True
+    if impact.event in DRAINS:
+        return evicted_at_once(installation.release, workload, pods) <= spare
+    needs_gap = baseline.knows((label, Cause.DISK_IN_ROLLOUT, ""), Severity.ADVICE)
+    return needs_gap or replaced_at_once(workload, pods) <= spare
 
 
 def _has_first_calls(baseline: Baseline, label: str, impact: Impact) -> bool:
@@ -101,6 +126,7 @@ def worse_cells(
             is_new_sight = event in ROLLOUTS and _has_first_calls(baseline, label, impact)
             is_excused = (
                 causes == {Cause.OLD_RELEASE}
+                or _is_price_of_ending(impact, workload, label, trial, baseline)
                 or (is_marginal and shown and all(finding.is_known for finding in shown))
                 or (is_new_sight and causes and causes <= {*_OF_CALLS})
             )
