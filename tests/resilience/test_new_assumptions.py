@@ -138,16 +138,17 @@ def with_variable(source):
         ("missing-object", ("{name: shop-config}\n", "{name: shop-config, namespace: other}\n")),
         ("missing-object", with_variable("{configMapKeyRef: {name: shop-confg, key: shop.ini}}")),
         ("missing-object", ("name: payments", "name: paymants")),
-        ("missing-object", ("name: flags", "name: falgs")),
-        ("missing-object", ("name: registry", "name: registy")),
-        ("missing-object", ("secretName: certificate", "secretName: certifcate")),
-        ("missing-object", ("ClassName: nginx", "ClassName: ngnix")),
+        ("missing-object", ("name: flags", "name: fllags")),
+        ("missing-object", ("name: registry", "name: rgeistry")),
+        ("missing-object", ("secretName: certificate", "secretName: cetrificate")),
+        ("missing-object", ("ClassName: nginx", "ClassName: ngiinx")),
         ("permissions", ("name: reader", "name: readr")),
         ("permissions", ("      serviceAccountName: shop\n", "")),
         ("autoscaler-idle", ("kind: Deployment, name: shop", "kind: Deployment, name: shp")),
         ("autoscaler-idle", ("requests: {cpu: 50m}, ", "")),
         ("container-config", ("key: token", "key: tokn")),
         ("container-config", ("data: {shop.ini", "data: {main.ini")),
+        ("container-config", ('{shop.ini: "", extra.ini: ""}', "{}")),
         ("container-config", ("{name: NAME,", "{name: TITLE,")),
         ("container-config", ("memory: 2Gi", "memory: 2Mi")),
         ("container-config", ("/healthz", "/heathz")),
@@ -155,14 +156,14 @@ def with_variable(source):
         ("missing-backend", ("number: 80", "number: 8080")),
         ("no-budget", ("tier: front}}\n    spec", "tier: web}}\n    spec")),
         ("service-selector", ("{selector: {app: shop}", "{selector: {app: store}")),
-        ("wrong-address", ("cache:6379", "cahce:6379")),
+        ("wrong-address", ("cache:6379", "ccahe:6379")),
         ("wrong-address", ("cache:6379", "cache:6380")),
         ("wrong-address", ("{port: 6379,", "{port: 6380,")),
         ("wrong-address", ("{name: cache, labels", "{name: redis, labels")),
         ("does-not-start", ("os: linux", "os: linx")),
         ("does-not-start", ("os: linux", "os: windows")),
-        ("does-not-start", ("kubernetes.io/os", "kubernets.io/os")),
-        ("does-not-start", (POOL, "pool: generall}")),
+        ("does-not-start", ("kubernetes.io/os", "kubrenetes.io/os")),
+        ("does-not-start", (POOL, "pool: gneeral}")),
         ("does-not-start", (POOL, "pool: general, kubernetes.io/arch: x86_64}")),
         ("does-not-start", ("[{key: pool, value: general}]", "[]")),
         ("does-not-start", ("cpu: 50m", "cpu: 50")),
@@ -219,6 +220,8 @@ def test_a_plausible_dependency_is_one_line(line, edits):
         ("shop-config", "shop-config-v2"),
         ("tier: front", "tier: web"),
         ("subPath: shop.ini", "subPath: extra.ini"),
+        ("subPath: shop.ini", "subPath: ./shop.ini"),
+        ("/healthz", "'/healthz?token=a'"),
         ("6379", "6380"),
         ("cpu: 50m", "cpu: 2"),
         ("- name: shop\n", "- name: main\n"),
@@ -228,6 +231,72 @@ def test_a_plausible_dependency_is_one_line(line, edits):
 )
 def test_a_consistent_change_assumes_nothing(edits):
     assert judged(edited(*edits)) == (set(), [])
+
+
+def with_object(version, kind, name, body):
+    return f"{SHOP}---\napiVersion: {version}\nkind: {kind}\nmetadata: {{name: {name}}}\n{body}\n"
+
+
+def with_secret_from_a_vault(name):
+    spec = "spec: {secretStoreRef: {name: vault}, dataFrom: [{extract: {key: a}}]}"
+    return with_object("external-secrets.io/v1beta1", "ExternalSecret", name, spec)
+
+
+def with_peer(peer):
+    spec = f"spec: {{podSelector: {{matchLabels: {{app: shop}}}}, ingress: [{{from: [{peer}]}}]}}"
+    return with_object("networking.k8s.io/v1", "NetworkPolicy", "shop", spec)
+
+
+def with_setting(name, value):
+    return edited(VARIABLE, f"{VARIABLE}\n            - {{name: {name}, value: '{value}'}}")
+
+
+CACHE_AS_PEER = with_peer("{podSelector: {matchLabels: {app: cache}}}")
+WITHOUT_CONFIG = edited("shop-config", "settings")
+OLD_CONFIG = "{name: A, valueFrom: {configMapKeyRef: {name: shop-config, key: shop.ini}}}"
+OLD_MISTAKE = ("port: {number: 80}}}", "port: {number: 80}}}\n  rules: [{http: {paths: [PATH]}}]")
+WRONG_PATH = "{path: /, pathType: Prefix, backend: {service: {name: cache, port: {number: 1}}}}"
+PAIRS = {
+    "renamed-maker": (
+        with_secret_from_a_vault("payments"), with_secret_from_a_vault("billing"), "missing-object",
+    ),
+    "secret-to-maker": (
+        with_object("v1", "Secret", "payments", "stringData: {token: a}"),
+        with_secret_from_a_vault("payments"), None,
+    ),
+    "adopted-without-key": (
+        SHOP, with_object("v1", "Secret", "payments", "stringData: {other: a}"), "container-config",
+    ),
+    "new-use-of-removed": (
+        SHOP, WITHOUT_CONFIG.replace("image: cache:1,", f"image: cache:1, env: [{OLD_CONFIG}],"),
+        "missing-object",
+    ),
+    "mistyped-peer": (
+        CACHE_AS_PEER, with_peer("{podSelector: {matchLabels: {app: ccahe}}}"), "network-policy",
+    ),
+    "peer-elsewhere": (
+        with_peer("{namespaceSelector: {}, podSelector: {}}"),
+        with_peer("{namespaceSelector: {}, podSelector: {matchLabels: {app: proxy}}}"), None,
+    ),
+    "own-port": (with_setting("SHOP_PORT", 8080), with_setting("SHOP_PORT", 81), "service-port"),
+    "called-port": (with_setting("BACKEND_PORT", 8080), with_setting("BACKEND_PORT", 81), None),
+    "registry": (edited("example.com", "gcr.io"), edited("example.com", "ghcr.io"), None),
+    "corrected-unit": (edited("2Gi", "512Gi"), edited("2Gi", "512Mi"), None),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize(("old", "new", "cause"), PAIRS.values(), ids=PAIRS)
+def test_the_old_release_decides(old, new, cause):
+    assert judged(new, old)[0] == ({cause} if cause else set())
+
+
+def test_an_old_mistake_does_not_hide_a_new_one_in_the_same_object():
+    old = edited(*OLD_MISTAKE, "PATH", WRONG_PATH)
+    new = old.replace("service: {name: shop,", "service: {name: sohp,")
+    check = Check(lifecycle=Lifecycle(previous=objects_in(old)))
+    trial = Trial(check._installation(check._take_in(objects_in(new))))
+    findings = findings_of(trial, Limits()).values()
+    assert any("sohp" in title for one in findings for title in (one.title, *one.also))
 
 
 def test_the_order_of_documents_makes_no_difference():
@@ -247,6 +316,8 @@ def test_a_certificate_that_is_issued_for_an_ingress_may_be_renamed():
         ("cpu", "gpu"),
         ("m5.large", "m5.xlarge"),
         ("zone-a", "zone-b"),
+        ("m5.large", "m5a.large"),
+        ("db", "db-b"),
         ("db-1", "db-11"),
         ("a", "a"),
     ],

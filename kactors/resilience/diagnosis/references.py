@@ -205,6 +205,11 @@ def _names_in(users: list[Any], kind: str) -> list[Any]:
 
 def may_be_created(release: Release, name: str) -> bool:
     """Return whether a program with rights, or an issuer of certificates, is told a name."""
+    return has_name(settings_of_creators(release), name)
+
+
+def settings_of_creators(release: Release) -> str:
+    """Return what the programs with rights, and the issuers of certificates, are told."""
     owners = (*release.workloads, *release.jobs)
     texts = [release.settings_of(owner) for owner in owners if _has_other_rights(release, owner)]
     # OpenShift makes the certificate that an annotation of a Service asks for.
@@ -213,7 +218,7 @@ def may_be_created(release: Release, name: str) -> bool:
     for ingress in release.of_kind("Ingress"):
         if any(key.startswith("cert-manager.io/") for key in annotations_of(ingress)):
             texts += values_at(ingress, "spec.tls.secretName")
-    return any(has_name(text, name) for text in texts)
+    return "\n".join(texts)
 
 
 def _has_other_rights(release: Release, owner: Workload) -> bool:

@@ -14,6 +14,8 @@ from kactors.resilience.terms import Cause, Diagnosis, Severity
 
 #: In shorter words, another letter usually makes another word, as in ``cpu`` and ``gpu``.
 _LONG_WORD: Final = 5
+#: Words in which each letter has a meaning: a variant such as ``b``, or a model such as ``m5a``.
+_CODE: Final = re.compile(r"[a-z]|[a-z]{1,2}\d+[a-z]*")
 
 
 class NewAssumption(NamedTuple):
@@ -104,6 +106,9 @@ def is_typo(one: str, other: str) -> bool:
     first, second = (re.sub(r"[-_.]|x+(?=large|small)", "", name.lower()) for name in (one, other))
     if first == second:
         return one.count("x") == other.count("x")
+    words, others = ({*re.split("[-_./]", name.lower())} for name in (one, other))
+    if words != others and all(map(_CODE.fullmatch, words ^ others)):
+        return False
     removed, added = first, second
     while removed and removed[:1] == added[:1]:
         removed, added = removed[1:], added[1:]

@@ -52,12 +52,17 @@ def with_old_release(trial: Trial, diagnoses: list[Diagnosis]) -> list[Diagnosis
     if installation.lifecycle.previous is None:
         return diagnoses
     mistakes = [found.mistake for found in new_assumptions(installation) if found.mistake]
-    result = list(_with_new_contradictions(Change(installation), diagnoses))
+    change = Change(installation)
+    old = Trial(attrs.evolve(installation, release=change.old))
+    before = [*broken_services(change.old), *diagnose_workloads(old)]
+    result = list(_with_new_contradictions(change, before, diagnoses))
     explained = {one.workload for one in (*mistakes, *result) if one.severity is Severity.BROKEN}
     mistakes += [one for one in _unplaced(trial) if one.workload not in explained]
-    earlier = list(result)
+    # What the old release had, too, is another problem, and a baseline would excuse it.
+    known = {(_place_of(one), one.detail, one.severity) for one in before}
+    added = [one for one in result if (_place_of(one), one.detail, one.severity) not in known]
     for mistake in mistakes:
-        twins = [other for other in earlier if _place_of(other) == _place_of(mistake)]
+        twins = [other for other in added if _place_of(other) == _place_of(mistake)]
         if any(twin.severity is not Severity.ADVICE for twin in twins):
             continue
         result = [other for other in result if other not in twins]
@@ -83,9 +88,9 @@ def _place_of(diagnosis: Diagnosis) -> tuple[object, ...]:
     return diagnosis.cause, identity_of(diagnosis.subject)
 
 
-def _with_new_contradictions(change: Change, diagnoses: list[Diagnosis]) -> Iterator[Diagnosis]:
-    old = Trial(attrs.evolve(change.installation, release=change.old))
-    before = [*broken_services(change.old), *diagnose_workloads(old)]
+def _with_new_contradictions(
+    change: Change, before: list[Diagnosis], diagnoses: list[Diagnosis]
+) -> Iterator[Diagnosis]:
     places = set(map(_place_of, before))
     # An object that was only renamed has not added to the number.
     added = Counter(one.cause for one in diagnoses) - Counter(one.cause for one in before)

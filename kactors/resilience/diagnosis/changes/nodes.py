@@ -39,6 +39,8 @@ _WELL_KNOWN: Final = (
 _LARGEST_NODE: Final = {"cpu": 192_000, "memory": 2 << 40, "ephemeral-storage": 64 << 40}
 #: An amount that changes by this factor has another unit, as from ``500m`` to ``500``.
 _OTHER_UNIT: Final = 500
+#: These limits are enough for many programs, so a fall to them may correct a wrong unit.
+_USUAL_LIMITS: Final = {"cpu": 100, "memory": 128 << 20, "ephemeral-storage": 128 << 20}
 
 _Labels = dict[str, list[str]]
 """The values that a node may have for each label; none if any will do."""
@@ -158,7 +160,8 @@ def _of_resources(
             yield NewAssumption(f"{owner.label} gets {need}")
     old, new = (field(one, "resources", "limits", default={}) for one in (before, after))
     for name, amount in amounts_of(new).items():
-        if name in SMALLEST_NODE and 0 < amount <= amounts_of(old).get(name, 0) / _OTHER_UNIT:
+        is_small = 0 < amount < _USUAL_LIMITS.get(name, 0)
+        if is_small and amount <= amounts_of(old).get(name, 0) / _OTHER_UNIT:
             yield change.mistake(
                 Cause.CONTAINER_CONFIG, owner.manifest,
                 f"container {after['name']} of {owner.label} now has a {name} limit of "

@@ -1,8 +1,9 @@
 """The objects and keys that only the new release expects to exist, and its dangling references."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from functools import cached_property
+from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 
 import attrs
@@ -10,9 +11,10 @@ import attrs
 from kactors.api.meta import namespace_of
 from kactors.api.objects import Object
 from kactors.resilience.diagnosis.changes.change import Change, NewAssumption, is_typo
-from kactors.resilience.diagnosis.references import is_alike, may_be_created
+from kactors.resilience.diagnosis.references import is_alike, settings_of_creators
 from kactors.resilience.inputs.application import accounts_in
 from kactors.resilience.inputs.custom_resources import title_of
+from kactors.resilience.inputs.program_settings import has_name
 from kactors.resilience.inputs.release import Identity, Release, Workload, identity_of
 from kactors.resilience.inputs.resource_table import values_at
 from kactors.resilience.inputs.stand_ins import BUILT_IN, is_claim_of, needs_of
@@ -84,9 +86,10 @@ def _of_pods(owner: Workload) -> Iterator[_Reference]:
     # A subPath names a key, unless the volume gives the files other names.
     for volume in spec.get("volumes") or ():
         files = tuple(
-            mount["subPath"]
+            file
             for mount in values_at(spec, "containers.volumeMounts", "initContainers.volumeMounts")
-            if mount["name"] == volume["name"] and mount.get("subPath")
+            if mount["name"] == volume["name"]
+            for file in PurePosixPath(mount.get("subPath") or "").parts[:1]
         )
         if files and not any(values_at(volume, "projected", "configMap.items", "secret.items")):
             for kind, name, _ in references_in(volume):
@@ -116,10 +119,28 @@ class _Side:
             used.setdefault(reference.target, set()).update(reference.keys)
         return used
 
-    def targets_of(self, holder: Identity) -> Counter[Identity]:
-        return Counter(one.target for one in self.references if identity_of(one.holder) == holder)
+    @cached_property
+    def targets(self) -> defaultdict[Identity, Counter[Identity]]:
+        """How often each object names each other one."""
+        targets: defaultdict[Identity, Counter[Identity]] = defaultdict(Counter)
+        for reference in self.references:
+            targets[identity_of(reference.holder)][reference.target] += 1
+        return targets
 
-    def provides(self, target: Identity) -> bool:
+    @cached_property
+    def outside(self) -> set[Identity]:
+        """The objects that are named, and that something else has to provide."""
+        return {target for target in self.used if not self._provides(target)}
+
+    @cached_property
+    def _stateful_sets(self) -> list[Object]:
+        return self.release.of_kind("StatefulSet")
+
+    @cached_property
+    def _creators_settings(self) -> str:
+        return settings_of_creators(self.release)
+
+    def _provides(self, target: Identity) -> bool:
         """Return whether an object is in the release or in every cluster, or is made for it."""
         release, (kind, namespace, name) = self.release, target
         claim = stand_in(kind, name, namespace)
@@ -128,8 +149,8 @@ class _Side:
             or target in BUILT_IN
             or (kind, name) == ("ServiceAccount", "default")
             or release.custom.may_create(*target)
-            or any(is_claim_of(owner, claim) for owner in release.of_kind("StatefulSet"))
-            or (kind in {"Secret", "ConfigMap"} and may_be_created(release, name))
+            or any(is_claim_of(owner, claim) for owner in self._stateful_sets)
+            or (kind in {"Secret", "ConfigMap"} and has_name(self._creators_settings, name))
         )
 
 
@@ -139,8 +160,8 @@ def assumed_objects(change: Change) -> Iterator[NewAssumption]:
     of_cluster = set(map(identity_of, change.installation.cluster.objects))
     for reference in new.references:
         target = reference.target
-        was_outside = target in old.used and not old.provides(target)
-        if not (was_outside or target in of_cluster or new.provides(target)):
+        was_outside = target in old.outside
+        if target in new.outside and not (was_outside or target in of_cluster):
             yield from _of_object(change, old, new, reference)
         elif was_outside or target in new.own:
             yield from _of_keys(change, old, new, reference)
@@ -153,9 +174,14 @@ def _of_object(
     kind, _, name = target
     if target in old.own and not is_kept(old.own[target]):
         is_lasting = holder["kind"] not in {"Job", "Pod"}
-        if reference.is_optional or (reference.is_need and is_lasting):
+        was_named = target in old.targets[change.former_identity(holder)]
+        if reference.is_optional or (reference.is_need and is_lasting and was_named):
             return  # `upgrade_losses` reports what the upgrade takes from running workloads
         why, remedy = "which the change removes", "keep that object, or remove the reference"
+    elif not reference.is_optional and (products := change.old.custom.named(*target)):
+        maker = title_of(products[0].owner)
+        why = f"which {maker} no longer creates"
+        remedy = f"let {maker} create it, or change the reference"
     elif meant := _meant_object(change, old, new, reference):
         why = f"which the release lacks, although {meant[2]} exists"
         remedy = f"name the {kind} {meant[2]}"
@@ -176,8 +202,8 @@ def _of_object(
 def _meant_object(change: Change, old: _Side, new: _Side, reference: _Reference) -> Identity | None:
     """Return the object that a dangling reference is meant for; None if it may lead outside."""
     kind, namespace, name = reference.target
-    before = old.targets_of(change.former_identity(reference.holder))
-    dropped = [t for t in before - new.targets_of(identity_of(reference.holder)) if t[0] == kind]
+    before = old.targets[change.former_identity(reference.holder)]
+    dropped = [t for t in before - new.targets[identity_of(reference.holder)] if t[0] == kind]
     own = [identity for identity in new.own if identity[0] == kind]
     for other in (*own, *(target for target in dropped if target not in old.own)):
         if is_typo(name, other[2]) and other[1] == namespace:
@@ -203,16 +229,19 @@ def _of_keys(
     is_own, used = target in new.own, old.used.get(target, set())
     # The old release has shown which keys an object outside of it has.
     present = keys_of(new.own[target]) if is_own else sorted(used)
-    removed = keys_of(old.own.get(target, {})) if not reference.is_optional else []
+    defined = keys_of(old.own.get(target, {}))
+    # A program may fill an object that has never had keys.
+    if not (present or defined) or change.new.custom.named(*target):
+        return
+    earlier = used if target in old.outside else defined
     for key in reference.keys:
-        if key in present or not present or change.new.custom.named(*target):
+        was_lacking = key in used and (reference.is_optional or key not in earlier)
+        if key in present or was_lacking:
             continue
         candidates = present if is_own else [k for k in present if k not in new.used[target]]
         if meant := next((other for other in candidates if is_typo(key, other)), ""):
-            if key in used and key not in removed:
-                continue
             why, remedy = f"which has {meant}", f"use the key {meant}"
-        elif is_own and not reference.is_optional and (key in removed or key not in used):
+        elif is_own and not reference.is_optional:
             why, remedy = "which lacks it", "add that key, or use one that exists"
         else:
             if not (is_own or reference.is_optional):

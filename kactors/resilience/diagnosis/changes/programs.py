@@ -22,8 +22,15 @@ from kactors.resilience.runs.assumptions import allowed_start_s
 from kactors.resilience.runs.real_programs import PROBES
 from kactors.resilience.terms import Cause
 
-#: A setting for the port of the program itself, and not for that of a host which it calls.
-_OWN_PORT: Final = re.compile(r"(?i)(port|listen|addr|bind)(?!.*[a-z]:\d)")
+#: A setting that has a port, and no host before it.
+_PORT_SETTING: Final = re.compile(r"(?i)(port|listen|addr|bind)(?!.*[a-z]:\d)")
+#: Before ``port`` or ``address``, these words mean the program itself, and not one that it calls.
+_OWN_WORDS: Final = (
+    "", "app", "application", "container", "grpc", "health", "http", "https", "metrics", "probe",
+    "secure", "server", "web",
+)  # fmt: skip
+#: Each of these exists, however close its name is to another one.
+_REGISTRIES: Final = ("docker.io", "gcr.io", "ghcr.io", "icr.io", "lscr.io", "nvcr.io", "quay.io")
 _VARIABLE: Final = re.compile(r"(?<!\$)\$\((\w+)\)")
 
 
@@ -84,7 +91,7 @@ def assumed_programs(change: Change) -> Iterator[NewAssumption]:
             old, new = _Program(change.old, former, before), _Program(change.new, workload, after)
             yield from _lost_variables(change, old, new)
             was, image = repository_of(before), repository_of(after)
-            if is_typo(image, was):
+            if is_typo(image, was) and not _is_other_registry(image, was):
                 yield change.mistake(
                     Cause.DOES_NOT_START, workload.manifest,
                     f"{new.name} now has the image {image}, where it had {was}",
@@ -96,6 +103,11 @@ def assumed_programs(change: Change) -> Iterator[NewAssumption]:
                 yield from _moved_listeners(change, old, new)
                 yield from _of_probes(change, old, new)
                 yield from _of_start(change, old, new)
+
+
+def _is_other_registry(image: str, was: str) -> bool:
+    registry = image.partition("/")[0]
+    return registry in _REGISTRIES and registry != was.partition("/")[0]
 
 
 def _of_ports(change: Change, old: _Program, new: _Program) -> Iterator[NewAssumption]:
@@ -148,28 +160,42 @@ def _moved_listeners(change: Change, old: _Program, new: _Program) -> Iterator[N
     """Yield the setting that moves a program away from a port which is still called."""
     for number in dict.fromkeys(call.number for call in new.calls.values()):
         for line in () if has_port(new.settings, number) else old.settings.splitlines():
-            if not (_OWN_PORT.search(line) and has_port(line, number)):
+            if not (_PORT_SETTING.search(line) and has_port(line, number)):
                 continue
             pattern = r"(\d+)".join(map(re.escape, line.split(str(number))))
-            if moved := re.search(f"(?m)^{pattern}$", new.settings):
-                yield change.mistake(
-                    Cause.TARGET_PORT, new.workload.manifest,
-                    f"a setting moves {new.name} from the port {number} to {moved[1]}, but "
-                    "a probe or a Service still calls the old one",
-                    effect="these calls fail", detail=new.container["name"],
-                    remedy="change the port in the container, its probes and its Services, too",
-                )  # fmt: skip
+            if not (moved := re.search(f"(?m)^{pattern}$", new.settings)):
+                continue
+            if not _is_about_itself(line, new):
+                yield NewAssumption(f"{new.name} still listens on the port {number}")
+                continue
+            yield change.mistake(
+                Cause.TARGET_PORT, new.workload.manifest,
+                f"a setting moves {new.name} from the port {number} to {moved[1]}, but "
+                "a probe or a Service still calls the old one",
+                effect="these calls fail", detail=new.container["name"],
+                remedy="change the port in the container, its probes and its Services, too",
+            )  # fmt: skip
+
+
+def _is_about_itself(setting: str, program: _Program) -> bool:
+    """Return whether a setting is one like ``SERVER_PORT``, and not like ``BACKEND_PORT``."""
+    container, setting = program.container, setting.lower()
+    names = [container["name"], repository_of(container).rpartition("/")[2]]
+    names += [port.get("name", "") for port in container.get("ports") or ()]
+    own = {*_OWN_WORDS, *re.findall("[a-z]+", " ".join(names))}
+    owners = re.findall(r"([a-z]*?)[-_.]?(?:port|addr)", setting)
+    return bool(re.search("listen|bind", setting)) or not own.isdisjoint(owners)
 
 
 def _of_probes(change: Change, old: _Program, new: _Program) -> Iterator[NewAssumption]:
-    paths = [field(old.container, kind, "httpGet", "path") for kind in PROBES]
+    paths = [_path_of(field(old.container, kind, "httpGet")) for kind in PROBES]
     for kind in PROBES:
         before, after = (field(one.container, kind, "httpGet") for one in (old, new))
         if after is None:
             continue
         calls = [one.calls.get(f"its {kind}") for one in (old, new)]
         is_same_port = len({call and call.number for call in calls}) == 1
-        path, was = after["path"], before["path"] if before else ""
+        path, was = _path_of(after), _path_of(before)
         has_other_scheme = before and is_same_port and before["scheme"] != after["scheme"]
         if has_other_scheme and not _has_other_settings(old, new):
             cause, what = Cause.PROBE_SCHEME, f"speaks {after['scheme']} to the same port"
@@ -186,6 +212,11 @@ def _of_probes(change: Change, old: _Program, new: _Program) -> Iterator[NewAssu
             cause, new.workload.manifest, f"the {kind} in {new.name} now {what}",
             effect="the probe fails", remedy=remedy, detail=f"{new.container['name']}/{kind}",
         )  # fmt: skip
+
+
+def _path_of(request: Object | None) -> str:
+    """Return the path of a probe without its query, which may have a token."""
+    return str(request["path"]).partition("?")[0] if request else ""
 
 
 def _of_start(change: Change, old: _Program, new: _Program) -> Iterator[NewAssumption]:

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
+from kactors.api.labels import LabelSelector
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
 from kactors.plain_text import listed
@@ -32,13 +33,15 @@ def lost_selections(change: Change) -> Iterator[NewAssumption]:
             earlier = before.get(place, [])
             idle = [s for s in selectors if not _selected(change.new, holder, [s])]
             idle = [s for s in idle if s not in earlier or _selected(change.old, holder, [s])]
+            if not idle:
+                continue
             selected = _selected(change.new, holder, selectors)
-            lost = [
+            were_selected = _selected(change.old, holder, earlier)
+            lost = sorted(
                 workload.label
                 for workload, former in change.predecessors.items()
-                if idle and workload not in selected
-                if former in _selected(change.old, holder, earlier)
-            ]
+                if former in were_selected and workload not in selected
+            )
             if lost:
                 yield change.mistake(
                     _CAUSES.get(holder["kind"], Cause.AFFINITY), holder,
@@ -60,19 +63,29 @@ def _selectors_in(obj: Object) -> dict[str, list[Object]]:
         {"selector"} if obj["kind"] == "PodDisruptionBudget" else {"podSelector", "labelSelector"}
     )
     selectors: dict[str, list[Object]] = {}
-    for path, member in leaves_of(obj):
-        if path[-1] in keys and isinstance(member, dict):
+    members = dict(leaves_of(obj))
+    for path, member in members.items():
+        is_selector = path[-1] in keys and isinstance(member, dict)
+        if is_selector and not _reaches_elsewhere(members.get(path[:-1], obj), namespace_of(obj)):
             place = ".".join(part for part in path if isinstance(part, str))
             selectors.setdefault(place.removeprefix("spec.template."), []).append(member)
     return selectors
 
 
-def _selected(release: Release, holder: Object, selectors: list[Object]) -> list[Workload]:
-    return [
+def _reaches_elsewhere(rule: Object, namespace: str) -> bool:
+    """Return whether a peer of a policy, or a term of an affinity, may mean other namespaces."""
+    others = {*(rule.get("namespaces") or ())} - {namespace}
+    return bool(others) or rule.get("namespaceSelector") is not None
+
+
+def _selected(release: Release, holder: Object, selectors: list[Object]) -> set[Workload]:
+    namespace, parsed = namespace_of(holder), list(map(LabelSelector.from_object, selectors))
+    return {
         owner
         for owner in (*release.workloads, *release.jobs)
-        if owner.namespace == namespace_of(holder) and any(map(owner.is_selected_by, selectors))
-    ]
+        for selector in parsed
+        if owner.namespace == namespace and selector.matches(owner.pod_labels)
+    }
 
 
 def lost_backends(change: Change) -> Iterator[NewAssumption]:
@@ -111,10 +124,9 @@ def lost_addresses(change: Change) -> Iterator[NewAssumption]:
         for service in change.old.of_kind("Service", caller.namespace):
             name, heir = name_of(service), services.get(identity_of(service))
             called = _called_ports(before, service)
-            is_replaced = change.new.custom.may_create(*identity_of(service))
-            if not called or is_replaced or (heir and not _is_proxied(heir)):
+            if not called or change.new.custom.may_create(*identity_of(service)):
                 continue
-            if heir and _called_ports(after, heir):
+            if heir and (not _is_proxied(heir) or _called_ports(after, heir)):
                 continue
             typos = [other for other in new_names if is_typo(other, name)]
             typos = [t for t in typos if ("Service", caller.namespace, t) not in services]
