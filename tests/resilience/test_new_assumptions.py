@@ -140,7 +140,7 @@ def with_variable(source):
         ("missing-object", ("name: payments", "name: paymants")),
         ("missing-object", ("name: flags", "name: fllags")),
         ("missing-object", ("name: registry", "name: rgeistry")),
-        ("missing-object", ("secretName: certificate", "secretName: cetrificate")),
+        ("missing-object", ("secretName: certificate", "secretName: certiificate")),
         ("missing-object", ("ClassName: nginx", "ClassName: ngiinx")),
         ("permissions", ("name: reader", "name: readr")),
         ("permissions", ("      serviceAccountName: shop\n", "")),
@@ -156,7 +156,7 @@ def with_variable(source):
         ("missing-backend", ("number: 80", "number: 8080")),
         ("no-budget", ("tier: front}}\n    spec", "tier: web}}\n    spec")),
         ("service-selector", ("{selector: {app: shop}", "{selector: {app: store}")),
-        ("wrong-address", ("cache:6379", "ccahe:6379")),
+        ("wrong-address", ("cache:6379", "cachhe:6379")),
         ("wrong-address", ("cache:6379", "cache:6380")),
         ("wrong-address", ("{port: 6379,", "{port: 6380,")),
         ("wrong-address", ("{name: cache, labels", "{name: redis, labels")),
@@ -272,7 +272,7 @@ PAIRS = {
         "missing-object",
     ),
     "mistyped-peer": (
-        CACHE_AS_PEER, with_peer("{podSelector: {matchLabels: {app: ccahe}}}"), "network-policy",
+        CACHE_AS_PEER, with_peer("{podSelector: {matchLabels: {app: cachhe}}}"), "network-policy",
     ),
     "peer-elsewhere": (
         with_peer("{namespaceSelector: {}, podSelector: {}}"),
