@@ -175,6 +175,7 @@ def with_variable(source):
         ("probe-scheme", ("port: http}", "port: http, scheme: HTTPS}")),
         ("service-port", ("targetPort: http", "targetPort: metrics")),
         ("service-port", ("--port=6379", "--port=7000")),
+        ("refused", ("limits: {memory", "limit: {memory")),
         ("killed-at-start", ("failureThreshold: 9", "failureThreshold: 2")),
     ],
 )
@@ -297,6 +298,19 @@ def test_an_old_mistake_does_not_hide_a_new_one_in_the_same_object():
     trial = Trial(check._installation(check._take_in(objects_in(new))))
     findings = findings_of(trial, Limits()).values()
     assert any("sohp" in title for one in findings for title in (one.title, *one.also))
+
+
+def test_an_unknown_field_of_the_old_release_is_no_mistake():
+    old = edited("limits: {memory", "limit: {memory")
+    assert judged(old.replace("shop:1", "shop:2"), old=old) == (set(), [])
+
+
+def test_a_plain_probe_is_not_sent_to_a_port_for_tls():
+    probe = "readinessProbe: {httpGet: {port: 6080}}, ports: [{name: https, containerPort"
+    check = Check()
+    intake = check._take_in(objects_in(edited("ports: [{containerPort", probe)))
+    findings = findings_of(Trial(check._installation(intake)), Limits())
+    assert findings["cache", "probe-port", ""].diagnosis.fix is None
 
 
 def test_the_order_of_documents_makes_no_difference():

@@ -116,7 +116,10 @@ def _unknown_ports(trial: Trial, probes: list[_Probe]) -> Iterator[Diagnosis]:
     if not choices and len(workload.containers) == 1:
         choices = [port.target for port in trial.installation.release.ports_of(workload)]
     fix = None
-    if len({*choices}) == 1 and first.action != "exec":
+    # A port for TLS would not answer a plain probe, for which programs then have another one.
+    has_tls_port = any("https" in port.get("name", "") for port in container.get("ports") or ())
+    is_plain = first.spec.get("scheme") == "HTTP"
+    if len({*choices}) == 1 and first.action != "exec" and not (has_tls_port and is_plain):
         fix = _fix(f"probe the port {choices[0]}", probes, {"port": choices[0]})
     # A kubelet discards the result of a probe without a port, so a liveness probe kills nothing.
     is_sure = is_name and is_down and first.kind != "livenessProbe"
@@ -127,6 +130,7 @@ def _unknown_ports(trial: Trial, probes: list[_Probe]) -> Iterator[Diagnosis]:
         f"{container['name']} does not declare",
         workload.manifest, workload=workload.label, fix=fix,
         effect="no pod ever becomes ready" if is_sure else effect,
+        remedy="" if is_name else "declare that port if the program listens there, or correct it",
         detail=f"{container['name']}/{as_field(probe.kind for probe in probes)}",
     )  # fmt: skip
 

@@ -88,7 +88,8 @@ def _wrong_backend(release: Release, backend: Backend) -> Iterator[Diagnosis]:
         if backend.by_target and (not behind or any(t and str(t[1]) == port for t in targets)):
             return
         numbers = [str(p["port"]) for p in ports[name]]
-        title += f" at the port {port}, but it has only {listed(numbers)}"
+        names = [p["name"] for p in ports[name] if p.get("name") and not port.isdecimal()]
+        title += f" at the port {port}, but it has only {listed(names or numbers)}"
         # Some ingress controllers also accept the port of the pods, or any of an external name.
         is_sure = all(port != str(p.get("targetPort")) for p in ports[name])
         is_sure &= services[name]["spec"]["type"] != "ExternalName"

@@ -96,6 +96,7 @@ class Intake:
         assumptions: a sentence for each kind of object that was made up.
         refusals: the reasons for which Helm fails, although the release can be tested.
         of_upgrade_hooks: those in hooks that an installation does not send to the API server.
+        unknown_fields: the path of each field that was dropped, with its object.
     """
 
     release: Release
@@ -104,6 +105,7 @@ class Intake:
     assumptions: tuple[str, ...] = ()
     refusals: tuple[Refusal, ...] = ()
     of_upgrade_hooks: tuple[Refusal, ...] = ()
+    unknown_fields: tuple[tuple[Object, str], ...] = ()
 
 
 def take_in(
@@ -170,6 +172,7 @@ def take_in(
         tuple(assumptions_about(missing, custom)),
         refusals,
         tuple(later),
+        tuple(reader.unknown_fields),
     )
 
 
@@ -194,6 +197,7 @@ class _Reader:
     workloads: set[Identity] = attrs.field(factory=set)
     notes: dict[Notice, dict[str, str]] = attrs.field(factory=dict)
     refusals: list[Refusal] = attrs.field(factory=list)
+    unknown_fields: list[tuple[Object, str]] = attrs.field(factory=list)
     groups: set[str] = attrs.field(factory=set)
 
     def add(self, original: Object) -> None:
@@ -246,8 +250,7 @@ class _Reader:
             return
         resource = REGISTRY.of_object(deployment)
         deployment, unknown = validated(deployment, resource, self.minor)
-        for path in unknown:
-            self.note(Notice("fields-dropped", _DROPPED), f"{path} of {title_of(rollout)}")
+        self._note_dropped(rollout, unknown)
         if retired:
             self.kept.pop(retired, None)
         self.kept[identity] = deployment
@@ -262,10 +265,14 @@ class _Reader:
             title = f"{obj['kind']}/{name_of(obj)} {text}"
             self.refusals.append(Refusal(INSTALL, obj, title, helm=helm, detail=detail))
 
+    def _note_dropped(self, obj: Object, paths: Sequence[str]) -> None:
+        for path in paths:
+            self.note(Notice("fields-dropped", _DROPPED), f"{path} of {title_of(obj)}")
+            self.unknown_fields.append((obj, path))
+
     def _check_fields(self, obj: Object, resource: Resource, unknown: Sequence[str]) -> None:
         """Report the fields that are dropped, and those that only server-side apply refuses."""
-        for path in unknown:
-            self.note(Notice("fields-dropped", _DROPPED), f"{path} of {title_of(obj)}")
+        self._note_dropped(obj, unknown)
         if obj["kind"] == "CustomResourceDefinition":  # most of it is a schema of any content
             return
         if unknown:

@@ -30,6 +30,7 @@ from kactors.scenario.manifest_rendering import (
     RELEASE_NAME,
     ChartOptions,
     Deployer,
+    helm_major,
 )
 from kactors.scenario.script.hooks import (
     HELM_RELEASE,
@@ -108,6 +109,7 @@ class Lifecycle:
         return attrs.evolve(
             self, rendered=intake.release.objects, upgrades=upgrades, refusals=refusals,
             previous=old.release.objects if old else None, previous_given=old.given if old else (),
+            diagnoses=[*self.diagnoses, *(_new_unknown_fields(old, intake) if old else ())],
         )  # fmt: skip
 
     def upgraded(self, objects: Sequence[Object], event: str) -> tuple[Object, ...]:
@@ -116,6 +118,22 @@ class Lifecycle:
             return tuple(objects)
         versions = (self.rendered, objects, self.upgrades[event])
         return tuple(_merged(*({identity_of(o): o for o in given} for given in versions)).values())
+
+
+def _new_unknown_fields(old: Intake, new: Intake) -> Iterator[Diagnosis]:
+    """Yield the misspelt or misplaced fields that a change adds; the old release bore its own."""
+    known = {(obj["kind"], path.rpartition(".")[2]) for obj, path in old.unknown_fields}
+    refused = [one.subject for one in new.refusals if one.helm in {0, helm_major()}]
+    for obj, path in new.unknown_fields:
+        is_new = (obj["kind"], path.rpartition(".")[2]) not in known
+        # Most of a CRD is a schema of any content.
+        if is_new and obj not in refused and obj["kind"] != "CustomResourceDefinition":
+            yield Diagnosis(
+                Severity.BROKEN, Cause.REFUSED,
+                f"{title_of(obj)} now has the unknown field {path}", obj, detail=path,
+                effect="the API server refuses the object, or drops the field",
+                remedy="correct the name or the indentation of the field",
+            )  # fmt: skip
 
 
 def _merged(base: Any, patched: Any, upgraded: Any) -> Any:

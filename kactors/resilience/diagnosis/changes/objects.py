@@ -188,7 +188,9 @@ def _of_object(
         if meant[2] == name:
             why, remedy = f"which is in {meant[1]}", "put both objects into one namespace"
     else:
-        if not reference.is_optional:
+        if kind == "Namespace":
+            yield NewAssumption(f"Namespace {name} exists, or the deployer creates it")
+        elif not reference.is_optional:
             yield NewAssumption(f"{kind} {name} exists, although the release lacks it")
         return
     yield change.mistake(

@@ -68,7 +68,7 @@ class _Program(NamedTuple):
         for kind in PROBES:
             ports = tuple(self.container.get("ports") or ())
             if (number := port_of_probe(self.container.get(kind, {}), ports) or 0) > 0:
-                calls[f"its {kind}"] = _Call(Cause.PROBE_PORT, workload.manifest, number)
+                calls[f"the {kind}"] = _Call(Cause.PROBE_PORT, workload.manifest, number)
         for port in self.release.all_ports:
             is_known = isinstance(port.target, int) or port.is_declared
             if workload in port.workloads and is_known:
@@ -130,15 +130,15 @@ def _of_ports(change: Change, old: _Program, new: _Program) -> Iterator[NewAssum
             was_served = not any(map(is_auxiliary, old.declared(former or 0)))
             if not (is_for_clients and was_served and any(map(is_auxiliary, old.declared(number)))):
                 continue
-            why = "serves only metrics or probes there, to judge by the port's name"
+            why = "it serves only metrics or probes there, to judge by the port's name"
         elif _may_listen(old, new, call, is_moved=former is not None) or not known:
             yield NewAssumption(f"{new.name} listens on the port {number}")
             continue
         else:
-            why = "did not listen there, and no setting tells it to"
+            why = "it did not listen there, and no setting tells it to"
         right = former or min(known)
         yield change.mistake(
-            cause, subject, f"{new.name} {why}, but {caller} now calls the port {number}",
+            cause, subject, f"{caller} now calls {new.name} at the port {number}, but {why}",
             effect="these calls fail", detail=f"{new.container['name']}/{number}",
             remedy=f"use the port {right}, or give the new one to the program in its settings",
         )  # fmt: skip
@@ -193,7 +193,7 @@ def _of_probes(change: Change, old: _Program, new: _Program) -> Iterator[NewAssu
         before, after = (field(one.container, kind, "httpGet") for one in (old, new))
         if after is None:
             continue
-        calls = [one.calls.get(f"its {kind}") for one in (old, new)]
+        calls = [one.calls.get(f"the {kind}") for one in (old, new)]
         is_same_port = len({call and call.number for call in calls}) == 1
         path, was = _path_of(after), _path_of(before)
         has_other_scheme = before and is_same_port and before["scheme"] != after["scheme"]
