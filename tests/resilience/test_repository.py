@@ -164,6 +164,22 @@ def test_the_children_of_a_parent_that_does_not_build_are_not_taken_for_removed(
     assert changes() == (3, dict.fromkeys(names, "not checked"))
 
 
+def test_a_parent_that_does_not_render_comes_first_and_its_children_share_a_row():
+    children = yaml.dump_all(application(name, path=f"apps/{name}") for name in "ab")
+    files = {f"apps/{name}/all.yaml": SETTINGS for name in "ab"}
+    files["root/Chart.yaml"] = {"apiVersion": "v2", "name": "root", "version": "1.0.0"}
+    commit({**files, "root/templates/all.yaml": children})
+    write({"root/templates/all.yaml": children + '{{ fail "a typo" }}'})
+    write({"other/kustomization.yaml": {"resources": ["absent.yaml"]}})
+    status, entries, _ = survey("--from=HEAD", "--markdown=../summary.md")
+    assert (status, [*entries]) == (3, ["a@root", "b@root", "other", "root"])
+    headline, *lines = Path("../summary.md").read_text().splitlines()
+    assert headline.endswith("not checked: root and other")
+    parent, rest, _ = [line for line in lines if "| not checked |" in line]
+    assert "a typo" in parent
+    assert rest == "| 2 applications that it deploys | not checked | |"
+
+
 @pytest.mark.reports("application-removed")
 def test_an_application_that_is_switched_off_is_removed_although_its_files_stay():
     write_clusters()

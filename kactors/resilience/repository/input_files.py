@@ -18,6 +18,7 @@ from kactors.resilience.inputs.gitops.chart_sources import git_path
 from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map, parse_values
 from kactors.resilience.inputs.gitops.flux import Flux
 from kactors.resilience.inputs.gitops.repository import shortened
+from kactors.resilience.inputs.gitops.source_overrides import apply_overrides, override_files
 from kactors.resilience.inputs.gitops.workspace import Workspace
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import index_of, is_kustomization
@@ -134,6 +135,9 @@ def _paths_of_source(space: Workspace, application: Manifest, source: Fields) ->
         url, revision, path = map(source.text, ("repoURL", "targetRevision", "path"))
         with suppress(*_MISTAKES):  # it is in another repository
             _, folder = git_path(space, url, revision, path, application.origin)
+            paths += (overrides := override_files(folder, application))
+            with suppress(*_MISTAKES):
+                apply_overrides(source, overrides)
             paths += _paths_in_folder(folder, source)
     helm = source.map("helm")
     names = [*helm.texts("valueFiles"), *(p.text("path") for p in helm.maps("fileParameters"))]
@@ -152,7 +156,7 @@ def _paths_in_folder(folder: Path, source: Fields) -> list[Path]:
         return [folder, *_all_below(folder)]
     is_plain = any(map(directory.data.get, ("include", "exclude", "recurse")))
     if not is_plain and (is_chart(folder) or is_kustomization(folder)):
-        return [folder, *folder.glob(".argocd-source*.yaml")]
+        return [folder]
     files = _all_below(folder) if directory.get("recurse", bool) else folder.iterdir()
     return [
         file

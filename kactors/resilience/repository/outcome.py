@@ -45,6 +45,7 @@ class Entry:
     Attributes:
         reason: why it has its status, with the remedy if it was not checked.
         former: its name in the old version, if that was another.
+        parent: the deployer that has kept it from being checked, whose row stands for it.
         finding, warning: what its status means for the verdict.
     """
 
@@ -53,6 +54,7 @@ class Entry:
     status: Status
     reason: str = ""
     former: str = attrs.field(default="", kw_only=True)
+    parent: str = attrs.field(default="", kw_only=True)
     report: Report | None = attrs.field(default=None, kw_only=True)
     finding: Notice | None = attrs.field(default=None, kw_only=True)
     warning: Notice | None = attrs.field(default=None, kw_only=True)
@@ -84,10 +86,21 @@ class Outcome:
     out_of_time: bool = False
 
     @cached_property
+    def children(self) -> Counter[str]:
+        """For each deployer that was not checked, the number of applications that it holds up."""
+        return Counter(entry.parent for entry in self.entries if entry.parent)
+
+    @property
+    def rows(self) -> list[Entry]:
+        """The entries that people see, the most urgent first."""
+        rows = (entry for entry in self.entries if not entry.parent)
+        return sorted(rows, key=self.urgency_of, reverse=True)
+
+    @cached_property
     def judgement(self) -> Judgement:
         """The verdict, with the findings and the warnings of all applications."""
         reports = {entry.name: entry.report.judgement for entry in self.entries if entry.report}
-        unchecked = [entry.name for entry in self.entries if entry.status is Status.NOT_CHECKED]
+        unchecked = [entry.name for entry in self.rows if entry.status is Status.NOT_CHECKED]
         undecided = [name for name, one in reports.items() if one.verdict == "inconclusive"]
         evidence = (
             Evidence("application-found", f"{self.root} has no application", bool(self.entries)),
@@ -135,10 +148,15 @@ class Outcome:
             return "violated"
         return "inconclusive" if entry.status is Status.NOT_CHECKED else None
 
-    def urgency_of(self, entry: Entry) -> tuple[int, bool, bool]:
+    def urgency_of(self, entry: Entry) -> tuple[int, int, bool, bool]:
         """Return a key that is greater for an application that people should look at sooner."""
         rank = (None, "held", "inconclusive", "violated").index(self.verdict_of(entry))
-        return rank, entry.status is not Status.UNCHANGED, bool(entry.note)
+        return (
+            rank,
+            self.children[entry.name],
+            entry.status is not Status.UNCHANGED,
+            bool(entry.note),
+        )
 
     def as_json(self) -> dict[str, Any]:
         """Return the JSON object of ``kactors run ROOT --all --json``; see the manual."""

@@ -32,13 +32,20 @@ def _note(entry: Entry) -> str:
     return f"{entry.note} [{notice.id}]" if notice else entry.note
 
 
+def _children(outcome: Outcome, entry: Entry) -> list[str]:
+    """Return what stands for the applications that a deployer holds up, if there are any."""
+    count = outcome.children[entry.name]
+    return [f"{counted(count, 'application')} that it deploys"] * bool(count)
+
+
 def lines(outcome: Outcome) -> Iterator[str]:
     """Yield the list of the applications and the verdict, which follow the single results."""
     statuses = {entry.name: _status(outcome, entry) for entry in outcome.entries}
     width = max(map(len, statuses.values()), default=0)
-    for entry in sorted(outcome.entries, key=outcome.urgency_of):  # the end of a log is read first
+    for entry in sorted(outcome.rows, key=outcome.urgency_of):  # the end of a log is read first
         yield f"{statuses[entry.name]:{width}}  {entry.name}"
         yield from indent(_note(entry), " " * (width + 4)).splitlines()
+        yield from (f"{Status.NOT_CHECKED:{width}}  {text}" for text in _children(outcome, entry))
     yield from (f"warning: {warning.with_id}" for warning in outcome.own_warnings)
     yield from (outcome.counts, outcome.headline)
 
@@ -47,12 +54,13 @@ def _row(outcome: Outcome, entry: Entry) -> str:
     note = shorten(_note(entry), _NOTE_MAX, placeholder=" ...")
     if outcome.verdict_of(entry) and not entry.report:  # a report has its own places
         note = f"In {entry.origin.file.as_posix()}:{entry.origin.line}: {note}"
-    return f"| {escaped(entry.name)} | {_status(outcome, entry)} | {escaped(note)} |"
+    row = f"| {escaped(entry.name)} | {_status(outcome, entry)} | {escaped(note)} |"
+    return row + "".join(f"\n| {t} | {Status.NOT_CHECKED} | |" for t in _children(outcome, entry))
 
 
 def markdown(outcome: Outcome) -> str:
     """Return a summary for a pull request. If it is too long, the least urgent parts are cut."""
-    entries = sorted(outcome.entries, key=outcome.urgency_of, reverse=True)
+    entries = outcome.rows
     quiet = [entry for entry in entries if entry.status is Status.UNCHANGED and not entry.note]
     rows = [_row(outcome, entry) for entry in entries if entry not in quiet]
     parts = [f"## {escaped(outcome.headline)}\n\n{outcome.counts}\n"]
@@ -84,7 +92,7 @@ def markdown(outcome: Outcome) -> str:
 def sarif(outcome: Outcome) -> str:
     """Return the findings of all applications, and an error for each that lacks a verdict."""
     results = []
-    for entry in outcome.entries:
+    for entry in outcome.rows:
         verdict, text = outcome.verdict_of(entry), f"{entry.name}: {_note(entry)}"
         if entry.report:
             results += entry.report.sarif

@@ -1,7 +1,7 @@
 """The check of all applications below a folder, from their discovery to the outcome."""
 
 import json
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
@@ -116,7 +116,7 @@ class Survey:
                 waiting = [new for new, entry in self._entries.items() if entry.reason == _CUT_OFF]
                 for number, new in enumerate(waiting, 1):
                     self._settle(new, pairs.get(new), old_tree, f"{number} of {len(waiting)}")
-        self._doubt_removals(news)
+        self._doubt_removals(news, pairs)
         self._warnings += self._unused()
         self._is_done = True
 
@@ -184,14 +184,23 @@ class Survey:
                 self._entries[old] = entry
         return pairs
 
-    def _doubt_removals(self, news: Sequence[Application]) -> None:
+    def _doubt_removals(self, news: Sequence[Application], paired: Container[Application]) -> None:
         """Take back the removals below a parent that was not checked, which may still have them."""
         unchecked = [a for a, e in self._entries.items() if e.status is Status.NOT_CHECKED]
+        held_up: set[Path] = set()
         for old in (application for application in self._entries if application not in news):
             for parent in unchecked:
                 if parent.lineage and old.lineage[: len(parent.lineage)] == parent.lineage:
                     reason = f"it came from {parent.name}, which was not checked: correct that"
-                    self._entries[old] = Entry(old.name, old.origin, Status.NOT_CHECKED, reason)
+                    self._entries[old] = Entry(
+                        old.name, old.origin, Status.NOT_CHECKED, reason, parent=parent.name
+                    )
+                    held_up |= old.paths
+        # Without their deployer, the folders of these look like further applications.
+        for new, entry in [*self._entries.items()]:
+            is_left_over = entry.status is Status.UNCHANGED and new not in paired
+            if is_left_over and new.origin.file in held_up:
+                del self._entries[new]
 
     def _settle(
         self, new: Application, old: Application | None, old_tree: Tree | None, count: str
