@@ -1,4 +1,4 @@
-"""What does not matter in a cluster changes no verdict, and a verified fix is no regression."""
+"""Verdicts do not depend on tags, names, order or seeds, and a verified fix is no regression."""
 
 import json
 from itertools import product
