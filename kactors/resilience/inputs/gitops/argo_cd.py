@@ -16,7 +16,7 @@ from kactors.api.objects import Object, field
 from kactors.api.patch.merge_patch import apply_merge_patch
 from kactors.evidence.notice import Notice
 from kactors.plain_text import listed
-from kactors.resilience.inputs.gitops import kustomize
+from kactors.resilience.inputs.gitops import kustomize, source_overrides
 from kactors.resilience.inputs.gitops.chart_sources import (
     git_path,
     inside,
@@ -95,11 +95,7 @@ def _render_source(
         root, folder = git_path(space, url, revision, source.required("path"), origin)
     if not folder.is_dir() and not is_chart(folder):
         raise InvalidScenario(f"{source.owner}: there is no folder {folder}")
-    if overrides := sorted(folder.glob(".argocd-source*.yaml")):
-        text = f"overrides of parameters were ignored: {listed(overrides)}"
-        space.warnings.append(
-            Notice("values-not-read", text, object=application, source="overrides")
-        )
+    source_overrides.apply_overrides(source, source_overrides.override_files(folder, application))
     expanded = partial(_expanded, space, application)
 
     def locate(file: str) -> Path:
@@ -222,6 +218,7 @@ def _directory(space: Workspace, fields: Fields, folder: Path) -> Iterator[Manif
     """Source: argo-cd ``getPotentiallyValidManifestFile``."""
     recurse = fields.get("recurse", bool)
     contents = folder_contents(folder, recursive=recurse)
+    contents.hidden = [path for path in contents.hidden if not path.match(source_overrides.PATTERN)]
     space.warnings += contents.ignored
 
     def is_chosen(file: Path) -> bool:

@@ -42,10 +42,21 @@ _RELEASES: Final = {
 }
 
 
+def _schemas() -> dict[str, Object]:
+    data = gzip.decompress(Path(__file__).with_name("schemas.json.gz").read_bytes())
+    return dict(json.loads(data))
+
+
 @cache
 def _built_in() -> dict[str, CustomStructure]:
-    data = gzip.decompress(Path(__file__).with_name("schemas.json.gz").read_bytes())
-    return {name: CustomStructure(schema) for name, schema in json.loads(data).items()}
+    return {name: CustomStructure(schema) for name, schema in _schemas().items()}
+
+
+@cache
+def argo_source_schema() -> Object:
+    """Return the built-in schema of an Application's ``source``."""
+    schema = _schemas()[type_of({"apiVersion": "argoproj.io/v1alpha1", "kind": "Application"})]
+    return dict(field(schema, "properties", "spec", "properties", "source"))
 
 
 def _defines(crd: Manifest, obj: Object) -> bool:
