@@ -65,7 +65,7 @@ class Check:
         assume, max_outage, max_lost, fail_on, fixes, strict: the values of these options.
         processes: the number of events that run at the same time.
         ignored: sentences about input that was not read.
-        origins: the file of each object.
+        origins, old_origins: the file of each object, and of each one of the old release.
         chart: the search for values in the chart from which the objects are, if there is one.
     """
 
@@ -90,6 +90,7 @@ class Check:
     processes: int = 1
     ignored: Sequence[Notice] = ()
     origins: Origins = attrs.field(factory=dict)
+    old_origins: Origins = attrs.field(factory=dict)
     chart: ValueSearch | None = None
 
     def run(
@@ -284,6 +285,7 @@ class Check:
                 *[_DEFAULT_NAME] * has_default_name,
             ),
             origins=self.origins,
+            old_origins=self.old_origins,
             redactor=redactor,
             fail_on=self.fail_on,
             strict=self.strict,

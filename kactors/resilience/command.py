@@ -180,6 +180,7 @@ def check_of(path: Path, new: Reading, earlier: Earlier, options: Mapping[str, A
         strict=options["strict"],
         processes=options["jobs"],
         origins=origins,
+        old_origins=old.origins if old else {},
         chart=search,
         ignored=(*source.ignored, *unread, *of_old, *lifecycle.warnings),
         lifecycle=lifecycle,

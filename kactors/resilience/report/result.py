@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from functools import cached_property, partial
+from operator import eq
 from typing import Any, Final
 
 import attrs
@@ -53,7 +54,7 @@ class Result:
             a baseline.
         untested: a warning for each part that was not tested, which is not masked yet.
         assumptions: a sentence for each property of the application that was assumed.
-        origins: the file of each object.
+        origins, old_origins: the file of each object, and of each one of the old release.
         redactor: knows the values that no report may show.
         fail_on: the mildest severity that violates, or `MISTAKE`.
         strict: whether warnings make the result inconclusive.
@@ -71,6 +72,7 @@ class Result:
     acceptance: Acceptance = attrs.field(repr=False)
     assumptions: tuple[str, ...]
     origins: Origins = attrs.field(repr=False)
+    old_origins: Origins = attrs.field(repr=False)
     redactor: Redactor = attrs.field(repr=False)
     fail_on: str
     interrupted: bool = False
@@ -224,7 +226,26 @@ class Result:
         return [workload for workload in self.workloads if workload.label in labels]
 
     def origin_of(self, obj: Object) -> Origin | None:
-        """Return the file of an object; None if it has none."""
+        """Return the file of an object; None if it has none.
+
+        One that only the old release has gets the file that had it, or else that of a workload.
+        """
+        if (own := self._own_origin(obj)) or not (old := origin_in(self.old_origins, obj)):
+            return own
+        # The old release may have been in another folder, so only the ends of paths agree.
+        fits = {
+            origin: (
+                sum(map(eq, reversed(origin.file.parts), reversed(old.file.parts))),
+                other["kind"] == obj["kind"],
+                -abs(origin.line - old.line),
+            )
+            for other in self.given
+            if (origin := self._own_origin(other)) and origin.file.name == old.file.name
+        }
+        of_workloads = (self._own_origin(workload.manifest) for workload in self.workloads)
+        return max(fits, key=fits.__getitem__) if fits else next(of_workloads, None)
+
+    def _own_origin(self, obj: Object) -> Origin | None:
         chart = self.fix_search.chart
         return chart.origin_of(obj) if chart else origin_in(self.origins, obj)
 
