@@ -35,6 +35,12 @@ pytestmark = pytest.mark.usefixtures("read")
 
 QUICK = ("--event=rollout", "--no-fixes", "--fail-on=mistake")
 SETTINGS = resource("ConfigMap", "settings", data={"a": "1"})
+CLAIM = {
+    "apiVersion": "v1",
+    "kind": "PersistentVolumeClaim",
+    "metadata": {"name": "data"},
+    "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+}
 PASSWORD = """
 apiVersion: v1
 kind: Secret
@@ -178,6 +184,41 @@ def test_a_parent_that_does_not_render_comes_first_and_its_children_share_a_row(
     parent, rest, _ = [line for line in lines if "| not checked |" in line]
     assert "a typo" in parent
     assert rest == "| 2 applications that it deploys | not checked | |"
+
+
+@pytest.mark.parametrize(("text", "line"), [('\n{{ fail "no" }}', 2), ("a: 1\nb: c: d", 1)])
+def test_an_error_in_a_template_is_reported_there(text, line):
+    write_chart("chart")
+    write({"argo/web.yaml": application(path="chart"), "chart/templates/bad.yaml": text})
+    entry = survey()[1]["web@argo"]
+    assert (entry["file"], entry["line"]) == ("chart/templates/bad.yaml", line)
+
+
+@pytest.mark.parametrize("file", ["claim.yaml", "all.yaml"])
+def test_a_deleted_object_is_reported_in_the_file_that_had_it_or_at_the_workload(file):
+    files = {"web/all.yaml": Web().objects, "web/claim.yaml": CLAIM}
+    commit({**files, "argo/web.yaml": application(path="web")})
+    replace("web/claim.yaml", "name: data", "name: other")
+    if file != "claim.yaml":
+        Path("web/claim.yaml").unlink()
+    survey("--from=HEAD", "--event=helm-upgrade", "--sarif=../out.sarif")
+    results = json.loads(Path("../out.sarif").read_text())["runs"][0]["results"]
+    (lost,) = (result for result in results if result["ruleId"] == "lost-data")
+    assert lost["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == f"web/{file}"
+
+
+def test_the_row_of_a_removed_application_names_its_data():
+    store = resource("ConfigMap", "db") | {"apiVersion": "apps/v1", "kind": "StatefulSet"}
+    store["spec"] = {"volumeClaimTemplates": [CLAIM]}
+    write_clusters()
+    commit({"db/all.yaml": [CLAIM, store], "config/all.yaml": SETTINGS})
+    git("rm", "-rq", "db", "config")
+    replace("base/kustomization.yaml", "- b/all.yaml\n", "")
+    status, entries, _ = survey("--from=HEAD", "--markdown=../summary.md")
+    assert status == 0
+    assert "the PVC data and the PVCs of the StatefulSet db" in Path("../summary.md").read_text()
+    assert "is unknown" in entries["b@clusters/prod"]["reason"]
+    assert "data" not in entries["config"]["reason"]
 
 
 @pytest.mark.reports("application-removed")

@@ -12,6 +12,11 @@ from kactors.resilience.report.result import Result
 from kactors.scenario.manifest_files import Origin
 
 _NAME: Final = re.compile(r"^ +name: *(.*)", re.MULTILINE)
+#: The chart, and after its name the template and the line. Errors of YAML count rendered lines.
+_HELM_ERROR: Final = re.compile(
+    r"did not render (.+?):\s.*?[\w.-]+/((?:charts/[\w.-]+/)*templates/[^\s:)]+)(?::(\d+))?",
+    re.DOTALL,
+)
 _ACTION: Final = re.compile(r"\{\{.*?\}\}")
 
 
@@ -35,6 +40,15 @@ def place_of(result: Result, obj: Object, application: Origin | None) -> Origin:
     if "templates" in file.parts and line == 1:
         line = _line_in_template(obj, text_of(file))
     return Origin(file, line)
+
+
+def template_in(error: str) -> Origin | None:
+    """Return the template that an error of Helm names; None unless it is in the repository."""
+    if match := _HELM_ERROR.search(error):
+        file = Path(match[1], match[2])
+        if not file.is_absolute() and text_of(file):
+            return Origin(file, int(match[3] or 1))
+    return None
 
 
 def from_top(file: Path) -> Path:

@@ -29,12 +29,14 @@ from kactors.resilience.inputs.gitops.repository import Repository
 from kactors.resilience.inputs.reading import Reading, has_workloads, with_notes
 from kactors.resilience.inputs.resource_table import read_table
 from kactors.resilience.report import sarif, text
+from kactors.resilience.report.places import template_in
 from kactors.resilience.report.result import Result
 from kactors.resilience.repository import comparison
 from kactors.resilience.repository.application import Application, Folder
 from kactors.resilience.repository.discovery import discover
 from kactors.resilience.repository.old_release import earlier_of
 from kactors.resilience.repository.outcome import Entry, Outcome, Report, Status
+from kactors.resilience.repository.removal import data_note
 from kactors.resilience.repository.revision import Tree, export
 from kactors.resilience.repository.settings import narrowed, settings_of, with_absolute_paths
 from kactors.resilience.runs.trial import Progress
@@ -116,7 +118,9 @@ class Survey:
                 waiting = [new for new, entry in self._entries.items() if entry.reason == _CUT_OFF]
                 for number, new in enumerate(waiting, 1):
                     self._settle(new, pairs.get(new), old_tree, f"{number} of {len(waiting)}")
-        self._doubt_removals(news, pairs)
+            self._doubt_removals(news, pairs)
+            if old_tree:
+                self._name_lost_data(old_tree)
         self._warnings += self._unused()
         self._is_done = True
 
@@ -176,13 +180,20 @@ class Survey:
                 del self._entries[new]
         for old in olds:
             if old.source and old not in pairs.values() and not _is_taken_up(old, news, tree):
-                reason = "it is no longer deployed, and what depends on it was not checked"
-                warning = Notice(
-                    "application-removed", f"{old.name}: {reason}", application=old.name
-                )
-                entry = Entry(old.name, old.origin, Status.REMOVED, reason, warning=warning)
-                self._entries[old] = entry
+                self._enter_removal(old)
         return pairs
+
+    def _enter_removal(self, old: Application, note: str = "") -> None:
+        reason = "it is no longer deployed, and what depends on it was not checked"
+        reason += f". {note}" * bool(note)
+        warning = Notice("application-removed", f"{old.name}: {reason}", application=old.name)
+        self._entries[old] = Entry(old.name, old.origin, Status.REMOVED, reason, warning=warning)
+
+    def _name_lost_data(self, old_tree: Tree) -> None:
+        for old, entry in [*self._entries.items()]:
+            if entry.status is Status.REMOVED:
+                self._progress(f"looking for the data of {old.name}")
+                self._enter_removal(old, data_note(old, old_tree, self.options))
 
     def _doubt_removals(self, news: Sequence[Application], paired: Container[Application]) -> None:
         """Take back the removals below a parent that was not checked, which may still have them."""
@@ -229,7 +240,8 @@ class Survey:
                     )  # fmt: skip
                 self._check(new, reading, earlier, count)
         except KactorsError as problem:
-            self._entries[new] = attrs.evolve(entry, reason=str(problem))
+            origin = template_in(str(problem)) or entry.origin
+            self._entries[new] = attrs.evolve(entry, origin=origin, reason=str(problem))
 
     def _settle_file(self, file: Application) -> None:
         reason = (

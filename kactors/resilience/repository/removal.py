@@ -1,0 +1,42 @@
+"""What is lost with an application that is no longer deployed."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from typing import Any, Final
+
+from kactors.api.meta import name_of
+from kactors.api.objects import Object
+from kactors.errors import KactorsError
+from kactors.plain_text import listed
+from kactors.resilience.command import scratch_folders
+from kactors.resilience.repository.application import Application
+from kactors.resilience.repository.discovery import LEFT_OUT
+from kactors.resilience.repository.revision import Tree
+
+_UNKNOWN: Final = "Whether data is deleted with it is unknown: its old version was not rendered"
+_STORES: Final = {
+    "PersistentVolumeClaim": "the PVC",
+    "Namespace": "all in the Namespace",
+    "CustomResourceDefinition": "all objects of the CRD",
+}
+
+
+def data_note(old: Application, tree: Tree, options: Mapping[str, Any]) -> str:
+    """Return a sentence about the data that goes with an application; empty if it has none."""
+    with suppress(KactorsError), tree.entered(), scratch_folders() as scratch:
+        # With an empty folder of charts, nothing is downloaded.
+        source = old.read({**options, "charts": options["charts"] or scratch()}, scratch).source
+        if stores := listed(_stores_in(source.objects), most=6):
+            return f"A deployer that prunes deletes data with it, unless that is retained: {stores}"
+        if LEFT_OUT.isdisjoint(warning.code for warning in source.ignored):
+            return ""
+    return _UNKNOWN
+
+
+def _stores_in(objects: Iterable[Object]) -> Iterator[str]:
+    for obj in objects:
+        spec = obj.get("spec")
+        if obj["kind"] in _STORES:
+            yield f"{_STORES[obj['kind']]} {name_of(obj)}"
+        elif isinstance(spec, dict) and spec.get("volumeClaimTemplates"):
+            yield f"the PVCs of the {obj['kind']} {name_of(obj)}"
