@@ -635,6 +635,17 @@ def test_the_export_fills_in_large_files_and_downloaded_dependencies(tmp_path):
     assert not (export(Path(), "HEAD", tmp_path / "other").top / "web/charts").exists()
 
 
+@pytest.mark.parametrize("has_baseline", [False, True])
+def test_the_summary_folds_what_is_no_worse_than_the_baseline(has_baseline):
+    write_chart("chart")
+    commit({"chart/values.yaml": {"replicas": 1}})
+    options = ["--from=HEAD"] * has_baseline
+    run("chart", "--event=drain", "--no-fixes", "--markdown=../summary.md", *options)
+    text = Path("../summary.md").read_text()
+    assert ("no worse than the baseline" in text) == has_baseline
+    assert ("**1\\. " in text) != has_baseline
+
+
 def test_the_summary_fits_into_a_comment_and_shows_names_as_text():
     entries = [
         Entry(f"<b>|@{number}", Origin(Path("a")), Status.NOT_CHECKED, "ü\n" * 500)

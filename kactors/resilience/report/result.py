@@ -184,6 +184,11 @@ class Result:
         is_exempt = finding.is_accepted or finding.is_known or finding.was_hidden
         return self._matters(finding) and not is_exempt
 
+    def is_to_blame(self, finding: Finding) -> bool:
+        """Return whether a finding violates, or shows in one of the `failing_cells`."""
+        cells = self.failing_cells
+        return self.fails(finding) or any((finding.workload, e) in cells for e in finding.events)
+
     def _matters(self, finding: Finding) -> bool:
         if self.fail_on == MISTAKE:
             return finding.is_mistake

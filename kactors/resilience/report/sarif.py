@@ -165,9 +165,7 @@ def _level(result: Result, finding: Finding) -> str:
     """Return ``error`` only for what fails the check, since GitHub ignores suppressions."""
     if finding.is_brief:
         return "note"
-    cells = result.failing_cells
-    is_worse = any((finding.workload, event) in cells for event in finding.events)
-    return "error" if result.fails(finding) or is_worse else "warning"
+    return "error" if result.is_to_blame(finding) else "warning"
 
 
 def _location(result: Result, obj: Object, application: Origin | None) -> Object:

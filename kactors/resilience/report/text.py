@@ -162,7 +162,8 @@ def _markdown_finding(
     details = [f"- {c.at_s:.1f} s: {escaped(c.text)}" for c in group[0].impacts[0].chain]
     if patch := wording.patch_text(result, group):
         details += ["", *_fenced(patch)]
-    if group[0].is_brief:
+    is_aside = result.regressions is not None and not any(map(result.is_to_blame, group))
+    if group[0].is_brief or is_aside:
         return [title, "", *folded("Details", [*summary, *details])]
     return [f"**{title}**", "", *summary, *folded("What happens, and the fix", details)]
 

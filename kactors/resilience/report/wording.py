@@ -320,7 +320,7 @@ def heading(group: Sequence[Finding]) -> str:
     notes += [f"a {first.category}"] if first.category != "advice" else []
     notes += ["accepted"] if first.is_accepted else []
     notes += ["shows only after other fixes"] if first.was_hidden else []
-    notes += ["known from the baseline"] if first.is_known else []
+    notes += ["no worse than the baseline"] if first.is_known else []
     return f"[{first.severity}] {title(first)} ({'; '.join(notes)})"
 
 
