@@ -1,4 +1,4 @@
-"""What is lost with an application that is no longer deployed."""
+"""The removal of an application: names the data that a pruning deployer deletes with it."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
