@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from difflib import get_close_matches
+from fnmatch import fnmatchcase
 from glob import escape
 from typing import Final
 
@@ -19,6 +20,8 @@ from kactors.scenario.errors import InvalidScenario
 #: Users' values of ``--accept-warning`` may have any of these names for that event.
 _DRAIN_ALL_NAMES: Final = ("drain-all", DRAIN_ALL, "the upgrade")
 _OF_ROLLOUTS: Final = ("operator-not-run", "rollout-as-deployment")
+#: The warning of earlier releases that Argo CD's files with parameters were not applied.
+_OF_OVERRIDES: Final = "values-not-read:Application-*:overrides"
 #: The warnings of earlier releases, which users may still accept, with their texts.
 _RETIRED: Final = {
     "survived-by-timing": (
@@ -54,7 +57,9 @@ class _ReleaseRule(Rule):
         )
 
     def names_retired_warning(self) -> bool:
-        return self.value.partition(":")[0] in _RETIRED or any(
+        if self.value.partition(":")[0] in _RETIRED or fnmatchcase(self.value, _OF_OVERRIDES):
+            return True
+        return any(
             has_text(text.format(workload.label).replace("drain-all", name), self.value)
             for text in _RETIRED.values()
             for workload in self.release.workloads

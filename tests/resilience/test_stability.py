@@ -138,7 +138,8 @@ def test_new_pods_start_when_a_shared_budget_waits_for_them():
 
 @small_cluster()
 def test_the_acceptance_of_a_retired_warning_is_no_unused_one():
-    acceptance = accepting("survived-by-timing:web", "drain-incomplete", texts=["survived upgrade"])
+    ids = "survived-by-timing:web", "drain-incomplete", "values-not-read:Application-web:overrides"
+    acceptance = accepting(*ids, texts=["survived upgrade"])
     result = Check(events=(), fixes=False, acceptance=acceptance).run(Web().objects)
     assert "unused-accept" not in {warning.code for warning in result.warnings}
 

@@ -17,7 +17,7 @@ PATTERN: Final = ".argocd-source*.yaml"
 
 #: These have had their effect when the files are read.
 _FIXED: Final = ("repoURL", "targetRevision", "path", "chart", "ref")
-_TYPES: Final = {
+_TYPES: Final[dict[str, tuple[type, str]]] = {
     "object": (dict, "a map"),
     "array": (list, "a list"),
     "string": (str, "a string"),
@@ -59,7 +59,8 @@ def _decoded(value: Any, schema: Object, file: Path, path: str) -> Any:
     also keeps the fields that a ``null`` has removed, except inside ``valuesObject``.
     """
     kind, noun = _TYPES.get(schema.get("type", ""), (object, ""))
-    if not isinstance(value, kind):
+    is_valid = isinstance(value, kind)
+    if not is_valid:
         raise InvalidScenario(f"{file}: {path.lstrip('.')} must be {noun}")
     if kind is list:
         return [_decoded(item, schema["items"], file, f"{path}[]") for item in value]
