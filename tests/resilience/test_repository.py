@@ -687,3 +687,15 @@ def test_a_dependency_of_plain_manifests_that_a_change_leaves_dangling_fails():
     status, _, result = survey("--from=HEAD")
     assert status == 1
     assert any("missing-object" in identifier for identifier in ids_of(result))
+
+
+def test_an_application_is_checked_if_a_change_removes_what_it_depends_on():
+    commit({
+        "web/web.yaml": Web().objects, "infra/settings.yaml": SETTINGS,
+        "cluster/web.yaml": flux_kustomization("web", "web", dependsOn=[{"name": "infra"}]),
+        "cluster/infra.yaml": flux_kustomization("infra", "infra"),
+    })  # fmt: skip
+    git("rm", "-rq", "cluster/infra.yaml", "infra")
+    status, _, result = survey("--from=HEAD")
+    assert status == 1
+    assert any("missing-object" in identifier for identifier in ids_of(result))

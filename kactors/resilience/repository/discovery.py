@@ -294,6 +294,7 @@ class _Walk:
         for found in self._found:
             application, users = found.application, found.users
             referred = self._digests.of((), self._referred(users, application.cluster))
+            referred |= dict.fromkeys(_lacking(users, application.cluster), "")
             inputs = None if application.inputs is None else {**referred, **application.inputs}
             yield attrs.evolve(application, name=self._name_of(found), inputs=inputs)
 
@@ -343,3 +344,21 @@ def _is_same(built: Manifest, other: Manifest) -> bool:
 
 def _is_parent(manifest: Manifest) -> bool:
     return is_application(manifest.obj) and manifest.obj["kind"] != "HelmRelease"
+
+
+def _lacking(users: Sequence[Manifest], cluster: Cluster | None) -> Iterator[str]:
+    """Yield the references and dependencies that a cluster does not build, though a file may."""
+    if cluster is None:
+        return
+    for user in users:
+        with suppress(KactorsError, OSError, UnicodeError):
+            wanted = [(kind, name, "") for kind, name in references_of(user)]
+            wanted += [
+                (user.obj["kind"], one.text("name"), one.text("namespace") or user.namespace)
+                for one in user.fields().maps("dependsOn")
+            ]
+            for kind, name, namespace in wanted:
+                built = cluster.objects_named(kind, name)
+                places = {m.namespace for m in built if (m.obj["kind"], m.name) == (kind, name)}
+                if not (places & {"", namespace} if namespace else places):
+                    yield f"the absence of {kind} {name}"
