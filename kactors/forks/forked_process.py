@@ -26,7 +26,11 @@ from kactors.preloading import preload
 from kactors.signals import uninterrupted
 
 T = TypeVar("T")
+Progress = Callable[[str], bool]
+"""Receives the present activity; returns whether Ctrl-C or the time limit has ended the command."""
 
+#: The time in which a fork that is interrupted has to return what it has.
+_WIND_UP_S: Final = 10
 #: The attribute in which an exception keeps its `users_lines`, because pickle drops tracebacks.
 _LINES: Final = "_kactors_lines"
 
@@ -133,6 +137,46 @@ def in_copy(function: Callable[[], T], timeout_s: float | None = None) -> T | De
     """
     preload()
     return Copy(function).result(timeout_s)
+
+
+def in_copy_with_progress(function: Callable[[Progress], T], progress: Progress) -> T | Death:
+    """Call a function in a fork, with the progress and the interrupts of this process.
+
+    A `KeyboardInterrupt` is raised in the function, which may catch it and return what it has.
+
+    Raises:
+        Exception: the exception of the function, with a note of its traceback.
+        KeyboardInterrupt: the function has not caught it.
+    """
+    ours, theirs = multiprocessing.Pipe()
+
+    def ask(activity: str) -> bool:
+        theirs.send(activity)
+        return bool(theirs.recv())
+
+    def work() -> T | Death:
+        # Ctrl-C would reach the fork twice, from the terminal and from here.
+        with suppress(KeyboardInterrupt):
+            signal.signal(signal.SIGALRM, signal.default_int_handler)
+            try:
+                return function(ask)
+            finally:
+                signal.signal(signal.SIGALRM, signal.SIG_IGN)
+        return Death("was interrupted")
+
+    with ours, theirs, ExitStack() as cleanup:
+        copy = Copy(work)
+        cleanup.callback(copy.kill)
+        try:
+            while copy.pipe not in wait([copy.pipe, ours]):
+                ours.send(progress(ours.recv()))
+        except KeyboardInterrupt:
+            assert copy.pid is not None, "it has started"
+            os.kill(copy.pid, signal.SIGALRM)
+            if isinstance(result := copy.result(_WIND_UP_S), Death):
+                raise
+            return result
+        return copy.result()
 
 
 def leave_signals_to_parent() -> None:

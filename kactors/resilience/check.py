@@ -1,7 +1,7 @@
 """The check of a release from its objects to its result."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from typing import Final
 
 import attrs
@@ -14,6 +14,7 @@ from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.cluster.topology import FAST
 from kactors.evidence.acceptance import Acceptance, WarningText
 from kactors.evidence.notice import Notice
+from kactors.forks.forked_process import Progress
 from kactors.plain_text import listed
 from kactors.resilience.accept_rules import for_release
 from kactors.resilience.diagnosis.findings import Finding, findings_of
@@ -23,7 +24,7 @@ from kactors.resilience.diagnosis.services import untested_services
 from kactors.resilience.fixes.search import FixSearch
 from kactors.resilience.fixes.value_search import ValueSearch
 from kactors.resilience.inputs.intake import Intake, InvalidObjects, take_in
-from kactors.resilience.inputs.lifecycle import Lifecycle
+from kactors.resilience.inputs.lifecycle import UPGRADE, Lifecycle
 from kactors.resilience.inputs.reading import UNREAD
 from kactors.resilience.inputs.release import Release, template_of
 from kactors.resilience.inputs.resource_table import Table
@@ -31,10 +32,11 @@ from kactors.resilience.inputs.sync_rules import deployer_of
 from kactors.resilience.report.masking import learn, mask_finding, mask_trial
 from kactors.resilience.report.result import Result
 from kactors.resilience.runs.assumptions import Assumptions
+from kactors.resilience.runs.boots import Boots
 from kactors.resilience.runs.events import ALL_EVENTS
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.sizing import like_dump, sized_for
-from kactors.resilience.runs.trial import Progress, Trial, cut_off, run_trial
+from kactors.resilience.runs.trial import Trial, cut_off, run_trial
 from kactors.resilience.terms import Severity, event_name
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origins
@@ -67,6 +69,8 @@ class Check:
         ignored: sentences about input that was not read.
         origins, old_origins: the file of each object, and of each one of the old release.
         chart: the search for values in the chart from which the objects are, if there is one.
+        needs_workloads: whether a release without any is refused; otherwise its objects are
+            compared with the old ones, and nothing is run.
     """
 
     name: str = "the release"
@@ -92,6 +96,7 @@ class Check:
     origins: Origins = attrs.field(factory=dict)
     old_origins: Origins = attrs.field(factory=dict)
     chart: ValueSearch | None = None
+    needs_workloads: bool = True
 
     def run(
         self,
@@ -109,9 +114,9 @@ class Check:
         """
         objects = list(objects)
         redactor = self._redactor(objects)
-        with _masked_errors(redactor):
+        with _masked_errors(redactor), closing(Boots()) as boots:
             check, intake = self._with_deployer(objects)._prepared(objects)
-            return check._run(intake, redactor, progress, on_table)
+            return check._run(intake, redactor, boots, progress, on_table)
 
     def release_of(self, objects: Sequence[Object]) -> Release:
         """Return the release that `run` would check; it raises the same errors about objects."""
@@ -159,7 +164,7 @@ class Check:
                 acceptance=Acceptance(texts),
             )
             return check, intake
-        if not any(workload.replicas for workload in intake.release.workloads):
+        if self.needs_workloads and not intake.release.has_pods:
             # Scripts let an application without pods pass, so these must not look like one.
             gaps = [one for one in self.ignored if one.code in {*UNREAD, "part-not-built"}]
             if intake.release.custom.workloads:
@@ -190,6 +195,7 @@ class Check:
         self,
         intake: Intake,
         redactor: Redactor,
+        boots: Boots,
         progress: Progress,
         on_table: Callable[[Result], None],
     ) -> Result:
@@ -204,7 +210,7 @@ class Check:
             if self.chart and self.chart.found:  # each rendering may have new random passwords
                 learn(redactor, self.chart.source.objects)
             trial = run_trial(
-                version, kinds, seed=self.seed, processes=self.processes,
+                version, kinds, seed=self.seed, processes=self.processes, boots=boots,
                 progress=lambda activity: progress(f"{phase}: {activity}"),
             )  # fmt: skip
             unfinished.extend(one.reworded(f"{phase}: {one}") for one in trial.cut_off)
@@ -221,7 +227,10 @@ class Check:
                 finding.is_accepted = all(map(acceptance.accepts, finding.notices))
             return list(by_key.values())
 
-        trial = run(installation, self.events) if intake.release.objects else Trial(installation)
+        if intake.release.has_pods:
+            trial = run(installation, self.events)
+        else:
+            trial = Trial(installation, () if self.needs_workloads else (UPGRADE,))
         try:
             findings = diagnose(trial)
         except KeyboardInterrupt:  # also the time limit; without this step, all runs are in vain
@@ -267,7 +276,7 @@ class Check:
         installation = trial.installation
         simulated = filter(installation.is_simulated, intake.release.workloads)
         has_default_name = self.chart is not None and self.chart.options.release == "release"
-        baseline = self.baseline
+        baseline, has_pods = self.baseline, intake.release.has_pods
         return Result(
             name=self.name,
             seed=self.seed,
@@ -279,7 +288,7 @@ class Check:
             untested=(*self.ignored, *intake.warnings, *self._untested(trial, findings)),
             acceptance=acceptance,
             assumptions=(
-                *(installation.assumptions.sentences(simulated) if intake.given else ()),
+                *(installation.assumptions.sentences(simulated) if has_pods else ()),
                 *installation.sentences(),
                 *intake.assumptions,
                 *[_DEFAULT_NAME] * has_default_name,

@@ -10,6 +10,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import IO, Any, Final, NamedTuple
 
+import attrs
+
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import WarningText
 from kactors.evidence.notice import Notice
@@ -34,6 +36,7 @@ from kactors.resilience.report.event_files import event_files
 from kactors.resilience.report.result import Result
 from kactors.resilience.report.sarif import sarif
 from kactors.resilience.runs.events import CHANGES
+from kactors.resilience.terms import Diagnosis
 from kactors.safe_output import (
     PRIVATE,
     NewFile,
@@ -67,11 +70,13 @@ class Earlier(NamedTuple):
         source: the old release, from which it is upgraded.
         baseline: the result of the old release; ``--baseline`` wins over it.
         warnings: why there is no old release.
+        diagnoses: the references to what the change takes from other applications.
     """
 
     source: Source | None = None
     baseline: Baseline | None = None
     warnings: tuple[Notice, ...] = ()
+    diagnoses: tuple[Diagnosis, ...] = ()
 
 
 @contextmanager
@@ -140,11 +145,7 @@ def check_of(path: Path, new: Reading, earlier: Earlier, options: Mapping[str, A
     source, old, search = new.source, earlier.source, None
     file = options["baseline"]
     baseline = Baseline.parse(file.read_bytes(), str(file)) if file else earlier.baseline
-    lifecycle = Lifecycle(
-        deployer=new.options.deployer,
-        previous=old.objects if old else None,
-        diagnoses=list(lost_references(source, old)),
-    )
+    lifecycle = Lifecycle(deployer=new.options.deployer, previous=old.objects if old else None)
     origins, locate = source.origins, new.in_repository
     if locate:
         origins = {key: locate(origin) for key, origin in origins.items()}
@@ -154,6 +155,8 @@ def check_of(path: Path, new: Reading, earlier: Earlier, options: Mapping[str, A
             ApplicationValueSearch(*parts, in_repository=locate) if locate else ValueSearch(*parts)
         )
         lifecycle = read_lifecycle(source.chart, new.options, source, old)
+    lost = [*lost_references(source, old), *earlier.diagnoses]
+    lifecycle = attrs.evolve(lifecycle, diagnoses=[*lost, *lifecycle.diagnoses])
     options = {**options, "namespace": new.namespace}
     if old is None:  # in a revision that lacks it, a release can only be upgraded to itself
         events = (ROLLOUT if event in CHANGES else event for event in options["events"])

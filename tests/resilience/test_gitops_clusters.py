@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from kactors.resilience.inputs.gitops import chart_sources, kustomize
-from kactors.resilience.inputs.lifecycle import read_lifecycle
+from kactors.resilience.inputs.lifecycle import lost_references
 from kactors.resilience.inputs.reading import read_release
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import ChartOptions
@@ -155,8 +155,7 @@ def test_a_reference_is_a_finding_if_it_dangles_only_since_a_change(read):
     new = read("apps/web.yaml")
 
     def lost(earlier):
-        lifecycle = read_lifecycle(new.source.chart, new.options, new.source, earlier)
-        return [diagnosis.detail for diagnosis in lifecycle.diagnoses]
+        return [diagnosis.detail for diagnosis in lost_references(new.source, earlier)]
 
     assert lost(old.source) == ["HelmRelease database", "HelmRepository r"]
     assert lost(new.source) == lost(old.source.original) == []

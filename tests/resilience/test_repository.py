@@ -699,3 +699,119 @@ def test_an_application_is_checked_if_a_change_removes_what_it_depends_on():
     status, _, result = survey("--from=HEAD")
     assert status == 1
     assert any("missing-object" in identifier for identifier in ids_of(result))
+
+
+# -- references between applications ---------------------------------------------------------------
+
+
+def ingress(service="web", port=80):
+    backend = {"service": {"name": service, "port": {"number": port}}}
+    heading = {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": "in"}}
+    return heading | {"spec": {"defaultBackend": backend}}
+
+
+def using_settings(**reference):
+    web = Web()
+    source = {"configMapKeyRef": {"name": "settings", "key": "a", **reference}}
+    web.container["env"] = [{"name": "A", "valueFrom": source}]
+    return web.objects
+
+
+def calling(address):
+    web = Web()
+    web.container["env"] = [{"name": "URL", "value": address}]
+    return web.objects
+
+
+def service(name="db", port=5432, **metadata):
+    heading = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, **metadata}}
+    return heading | {"spec": {"ports": [{"port": port}]}}
+
+
+def commit_cluster(**applications):
+    files = {f"{name}/all.yaml": objects for name, objects in applications.items()}
+    deployers = [flux_kustomization(name, name) for name in applications]
+    commit(files | {"cluster/all.yaml": deployers})
+
+
+OTHER = resource("ConfigMap", "other", data={"b": "1"})
+KEPT = {"annotations": {"kustomize.toolkit.fluxcd.io/prune": "disabled"}}
+
+
+@pytest.mark.parametrize(("name", "status"), [("wbe", 1), ("shop", 0)])
+def test_a_misspelt_reference_fails_in_an_application_without_workloads(name, status):
+    commit({"routes/all.yaml": ingress()})
+    write({"routes/all.yaml": ingress(name)})
+    assert changes("--sarif=../found.sarif") == (status, {"routes": "without workloads"})
+    results = json.loads(Path("../found.sarif").read_text())["runs"][0]["results"]
+    places = [one["locations"][0]["physicalLocation"]["artifactLocation"] for one in results]
+    assert [place["uri"] for place in places] == ["routes/all.yaml"] * status
+
+
+@pytest.mark.parametrize(
+    ("user", "old", "new", "text"),
+    [
+        (using_settings(), SETTINGS, OTHER, "Deployment web needs ConfigMap settings,"),
+        (using_settings(), SETTINGS, SETTINGS | {"data": {"b": "1"}}, "the key a of ConfigMap"),
+        (ingress("db", 5432), service(), service("sql"), "Ingress in needs Service db,"),
+        (ingress("db", 5432), service(), service(port=1), "the port 5432 of Service db"),
+        (calling("db.data:5432"), service(namespace="data"), OTHER, "web needs Service db,"),
+    ],
+    ids=["object", "key", "backend", "port", "address"],
+)
+def test_an_application_fails_if_a_change_takes_what_it_needs_from_another(user, old, new, text):
+    commit_cluster(user=user, infra=old)
+    write({"infra/all.yaml": new})
+    status, entries, _ = survey("--from=HEAD")
+    (finding,) = (f for f in entries["user@cluster"]["result"]["findings"] if not f["known"])
+    assert (status, finding["file"]) == (1, "user/all.yaml")
+    assert text in finding["title"]
+    assert "infra@cluster" in finding["remedy"]
+
+
+@pytest.mark.parametrize(
+    ("user", "old", "files"),
+    [
+        (using_settings(optional=True), SETTINGS, {}),
+        (using_settings(), SETTINGS, {"third/all.yaml": SETTINGS}),
+        ([*using_settings(), SETTINGS], SETTINGS, {}),
+        (using_settings(), SETTINGS | {"metadata": {"name": "settings", **KEPT}}, {}),
+        (calling("db:5432"), service(namespace="data"), {}),
+    ],
+    ids=["optional", "moved", "own", "not pruned", "other namespace"],
+)
+def test_an_application_that_still_has_what_it_needs_stays_unchanged(user, old, files):
+    commit_cluster(user=user, infra=old, third=resource("ConfigMap", "third"))
+    write({"infra/all.yaml": OTHER} | files)
+    status, statuses = changes()
+    assert (status, "user@cluster" in statuses) == (0, False)
+
+
+def test_the_removal_of_an_application_fails_those_that_need_its_objects():
+    commit_cluster(user=ingress("db", 5432), infra=service())
+    write({"cluster/all.yaml": flux_kustomization("user", "user")})
+    assert changes() == (1, {"user@cluster": "without workloads", "infra@cluster": "removed"})
+
+
+def test_the_objects_of_another_cluster_are_nothing_to_an_application():
+    commit({
+        "user/all.yaml": using_settings(), "prod/all.yaml": flux_kustomization("user", "user"),
+        "infra/all.yaml": SETTINGS, "test/all.yaml": flux_kustomization("infra", "infra"),
+    })  # fmt: skip
+    write({"infra/all.yaml": OTHER})
+    assert changes() == (0, {"infra@test": "without workloads"})
+
+
+def test_an_application_that_may_need_a_removed_object_and_lacks_its_chart_is_not_checked():
+    source = resource("HelmRepository", "r")
+    user = remote("user", values={"existingConfigMap": "settings"})
+    commit_cluster(user=user, other=remote("other"), infra=[SETTINGS, source])
+    write({"infra/all.yaml": source})
+    assert changes() == (3, {"infra@cluster": "without workloads", "user@cluster": "not checked"})
+
+
+def test_an_application_that_only_the_baseline_has_is_pointed_out():
+    commit({"web/all.yaml": Web().objects, "config/all.yaml": SETTINGS})
+    Path("../main.json").write_text(json.dumps(survey()[2]))
+    git("rm", "-rq", "web")
+    assert ids_of(survey("--baseline=../main.json")[2]) == ["application-removed:web"]

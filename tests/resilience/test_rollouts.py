@@ -7,17 +7,21 @@ import pytest
 from kactors.api.objects import field
 from kactors.evidence.acceptance import Acceptance, Rule, WarningText
 from kactors.resilience.accept_rules import for_release
+from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.references import wrong_references
 from kactors.resilience.diagnosis.services import broken_services
 from kactors.resilience.fixes.search import changed
 from kactors.resilience.inputs.intake import take_in
+from kactors.resilience.inputs.lifecycle import Lifecycle
 from kactors.resilience.inputs.rollouts import retarget
 from kactors.resilience.patches import patch_of
+from kactors.resilience.runs.events import CHANGES
 from kactors.resilience.terms import Severity
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import read_source
 from tests.resilience.checkouts import run, write
 from tests.resilience.releases import Web
+from tests.resilience.small_cluster import small_cluster
 
 PROBE = {"name": "web", "startupProbe": {"tcpSocket": {"port": 8080}}}
 OF_PODS = {"spec": {"template": {"spec": {"containers": [PROBE]}}}}
@@ -182,3 +186,50 @@ def test_findings_point_to_the_rollout_and_kustomize_applies_their_patches():
         web.container | {"lifecycle": {"preStop": {"sleep": {"seconds": 5}}}}
     ]
     assert pod["topologySpreadConstraints"][0]["matchLabelKeys"] == ["rollouts-pod-template-hash"]
+
+
+def upgrade_between(old, new):
+    check = Check(events=CHANGES, fixes=False, lifecycle=Lifecycle(previous=tuple(old.objects)))
+    return check.run(new.objects)
+
+
+def autoscaled(web):
+    web.autoscale(2)
+    web.objects[-1]["spec"]["scaleTargetRef"] |= {
+        key: web.workload[key] for key in ("apiVersion", "kind")
+    }
+    return web
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("old", "new", "title"),
+    [
+        (Web(), rollout(), "Rollout web replaces Deployment web, and"),
+        (autoscaled(rollout()), autoscaled(Web()), "Deployment web replaces Rollout web, and"),
+        (Web(), referring(replicas=2, scaleDown="onsuccess"), ""),
+        (rollout(), rollout(), ""),
+    ],
+    ids=["to a Rollout", "back", "by reference", "unchanged"],
+)
+@small_cluster()
+def test_a_rollout_does_not_take_over_the_pods_of_a_deleted_deployment(old, new, title):
+    result = upgrade_between(old, new)
+    assert [f.title[: len(title)] for f in result.findings] == [title] * bool(title)
+    assert result.trial.row("web")["helm-upgrade"].nodes[1:]
+    assert result.new_assumptions == []
+
+
+def test_the_unknown_fields_of_a_strategy_are_reported():
+    intake = intake_of(rollout(canary={"maxUnavalable": 0, "maxSurge": 1}, type="Canary"))
+    paths = [path for _, path in intake.unknown_fields]
+    assert paths == ["spec.strategy.canary.maxUnavalable", "spec.strategy.type"]
+
+
+def test_an_unknown_field_is_not_new_in_a_rollout_or_in_a_hook_that_never_runs():
+    old, new = Web(), rollout()
+    old.container["resource"] = new.container["resource"] = {}
+    test = new.add("v1", "Pod", {"containers": [{"name": "a", "image": "a", "tyy": 1}]}, "test")
+    test["metadata"]["annotations"] = {"helm.sh/hook": "test"}
+    lifecycle = Lifecycle(previous=old.objects).taken_in(intake_of(new), lambda _: intake_of(old))
+    assert lifecycle.diagnoses == []

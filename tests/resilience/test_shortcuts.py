@@ -1,5 +1,8 @@
 """The shortcuts of a check change no finding, and are not taken where they could."""
 
+import os
+from contextlib import closing
+
 import attrs
 import pytest
 
@@ -10,7 +13,7 @@ from kactors.resilience.check import Check
 from kactors.resilience.fixes import search
 from kactors.resilience.inputs.lifecycle import Lifecycle
 from kactors.resilience.report.event_files import event_files
-from kactors.resilience.runs import steady_calls, trial
+from kactors.resilience.runs import boots, steady_calls, trial
 from kactors.resilience.runs.shortcuts import with_shortcuts
 from kactors.resilience.terms import Cause
 from tests.resilience.releases import HOSTNAME, MISTAKES, Web
@@ -87,8 +90,10 @@ def test_real_programs_and_the_exact_level_get_the_whole_cluster():
 @pytest.mark.parametrize(("old", "new"), [([], []), ([headless], [headless]), ([headless], [])])
 @small_cluster()
 def test_an_upgrade_has_dns_if_either_release_is_looked_up(monkeypatch, old, new):
-    scenarios, prepare = [], trial.prepare
-    monkeypatch.setattr(trial, "prepare", lambda s, *more: scenarios.append(s) or prepare(s, *more))
+    scenarios, use = [], boots.Boots.use
+    monkeypatch.setattr(
+        boots.Boots, "use", lambda *given: scenarios.append(given[1]) or use(*given)
+    )
     for edits in (old, new):  # the port of a headless Service is that of its pods
         edits.append(lambda web: web.service.update(ports=[{"port": 8080}]))
     lifecycle = Lifecycle(previous=edited(*old))
@@ -143,6 +148,7 @@ def test_the_findings_and_the_table_are_those_of_the_whole_cluster(monkeypatch, 
 def test_few_calls_are_made_in_a_long_outage_and_all_count_as_lost(monkeypatch):
     made, record = [], Traffic.record
     monkeypatch.setattr(Traffic, "record", lambda *both: made.append(both) or record(*both))
+    monkeypatch.setattr(boots, "in_copy_with_progress", lambda work, progress: work(progress))
     monkeypatch.setattr(trial, "in_copies", lambda runs, *_: ((0, run()) for run in runs))
     result = Check(events=["node-loss"], fixes=False).run(MISTAKES["single_replica"].objects())
     impact = result.trial.row("web")["node-loss"]
@@ -221,3 +227,53 @@ class Found:
 def test_fixes_share_a_trial_only_if_none_can_help_in_an_earlier_ones_events(findings, order):
     found = [Found(Cause(cause), tuple(events.split())) for cause, events in findings.items()]
     assert [finding.cause for finding in search._in_shared_order(found)] == order
+
+
+# -- the shared boot -------------------------------------------------------------------------------
+
+
+@pytest.mark.slow
+@small_cluster()
+def test_fixes_and_the_old_release_share_the_boot_with_the_release(monkeypatch, trials):
+    booted, prepare = [], boots.prepare
+    monkeypatch.setattr(boots, "prepare", lambda *given: booted.append(1) or prepare(*given))
+    objects = MISTAKES["autoscaler_down_to_one"].objects()
+    check = Check(events=("drain", "helm-upgrade"), lifecycle=Lifecycle(previous=tuple(objects)))
+    assert check.run(objects).findings[0].verified
+    assert (len(trials) > 1, len(booted)) == (True, 1)
+
+
+@pytest.mark.slow
+@small_cluster()
+def test_a_trial_is_the_same_in_a_cluster_that_was_booted_for_another():
+    check = Check(events=("drain",), fixes=False)
+    first, second = (
+        check.run(MISTAKES[n].objects()).trial for n in ("no_spread", "single_replica")
+    )
+    options = {"seed": 0, "processes": 1, "progress": lambda _: False}
+    with closing(boots.Boots()) as shared:
+        trial.run_trial(first.installation, first.kinds, boots=shared, **options)
+        again = trial.run_trial(second.installation, second.kinds, boots=shared, **options)
+    assert again.row("web") == second.row("web") != first.row("web")
+
+
+@pytest.mark.slow
+@small_cluster()
+def test_an_interrupt_keeps_the_runs_that_the_process_of_the_installation_has():
+    def interrupt(activity):
+        if activity.startswith("the events: 1 of"):
+            raise KeyboardInterrupt
+
+    result = Check(events=("rollout", "drain"), fixes=False).run(Web().objects, interrupt)
+    assert (list(result.trial.row("web")), result.judgement.verdict) == (
+        ["rollout"],
+        "inconclusive",
+    )
+
+
+@pytest.mark.slow
+def test_the_death_of_the_process_of_the_installation_is_no_pass(monkeypatch):
+    monkeypatch.setattr(trial, "_install", lambda *_: os._exit(9))
+    result = Check().run(Web().objects)
+    assert result.judgement.verdict == "inconclusive"
+    assert "the process of the installation ended with status 9" in result.trial.lost[0]

@@ -51,6 +51,12 @@ def apart_without_budget():
     return web.objects
 
 
+def all_at_once(sleep_s):
+    web = web_with(2, sleep_s=sleep_s)
+    web.roll(maxSurge=1, maxUnavailable="100%")
+    return web.objects
+
+
 def worker():
     web = web_with(2, budget=False)
     return [web.workload]
@@ -63,6 +69,7 @@ MARGINAL = {
     "apart_without_budget": (apart_without_budget(), ("upgrade",), {"no-budget"}),
     "no_hook": (web_with(1, sleep_s=0).objects, ("rollout",), {"stops-too-early"}),
     "hook_as_long_as_start": (web_with(1, sleep_s=12).objects, ("drain",), {"too-few-replicas"}),
+    "hook_as_long_as_rollout": (all_at_once(11), ("rollout",), {"update-strategy"}),
     "worker": (worker(), ("upgrade",), {"no-budget"}),
     "crowded": (web_with(6, spread=False).objects, ("node-loss",), {"not-spread"}),
     "sound": (Web().objects, ("rollout", "upgrade"), set()),
@@ -105,7 +112,7 @@ def assert_is_stable(objects, check, seeds):
     return {finding.cause for finding in original.findings}
 
 
-@pytest.mark.parametrize("name", usually(list(MARGINAL)[:4], nightly=MARGINAL))
+@pytest.mark.parametrize("name", usually(list(MARGINAL)[:5], nightly=MARGINAL))
 def test_tags_names_order_neighbours_and_seeds_change_no_finding(name):
     objects, events, causes = MARGINAL[name]
     check = Check(events=events, fixes=False)
@@ -134,6 +141,55 @@ def test_new_pods_start_when_a_shared_budget_waits_for_them():
     first.budget |= {"maxUnavailable": 1, "selector": {"matchExpressions": [rule]}}
     result = Check(events=("upgrade",), fixes=False).run([*first.objects, *second.objects])
     assert result.findings == ()
+
+
+def with_loose_budget(name):
+    """Return two workloads whose pods are on one node, with a budget that lets two of them go."""
+    first, second = web_with(1, spread=False, name=name), web_with(2, budget=False, spread=False)
+    rule = {"key": "app", "operator": "Exists"}
+    first.budget |= {"maxUnavailable": 2, "selector": {"matchExpressions": [rule]}}
+    return [*first.objects, *second.objects]
+
+
+@pytest.mark.parametrize("name", usually(["api"], nightly=["api", "zebra"]))
+@small_cluster()
+def test_each_workload_may_be_the_first_to_use_up_a_shared_budget(name):
+    result = Check(events=("drain", "upgrade"), fixes=False).run(with_loose_budget(name))
+    shown = {f.cause: {*f.events} for f in result.findings if f.workload == "web"}
+    assert shown == {"no-budget": {"drain", "upgrade"}}
+
+
+@pytest.mark.parametrize("has_neighbour", [False, True])
+def test_the_drains_of_all_nodes_take_a_workload_down_once(has_neighbour):
+    objects = [*web_with(1, budget=False, sleep_s=0).objects, *Web("api").objects * has_neighbour]
+    row = Check(events=("drain", "upgrade"), fixes=False).run(objects).trial.row("web")
+    assert row["upgrade"].outage_s == pytest.approx(row["drain"].outage_s, abs=2)
+
+
+def nine_apart():
+    web = web_with(9)
+    web.keep_apart(HOSTNAME)
+    return web.objects
+
+
+def daemons_in_sixes():
+    web = Web()
+    web.as_kind("DaemonSet")
+    web.roll("updateStrategy", maxUnavailable=6)
+    return web.objects
+
+
+@pytest.mark.parametrize(
+    ("objects", "event", "quorum"),
+    [(nine_apart(), "zone-loss", 5), (daemons_in_sixes(), "rollout", 1)],
+    ids=["nine replicas", "DaemonSet"],
+)
+def test_a_neighbour_that_enlarges_the_cluster_changes_no_outage(objects, event, quorum):
+    neighbour = web_with(21, name="api")
+    neighbour.keep_apart(HOSTNAME)
+    check = Check(events=(event,), fixes=False, assume=(f"web.quorum={quorum}",))
+    for others in usually([[]], nightly=[[], neighbour.objects]):
+        assert not check.run(deep_copy([*objects, *others])).trial.row("web")[event].outage_s
 
 
 @small_cluster()
@@ -244,6 +300,16 @@ def test_a_stuck_event_excuses_no_avoidable_outage(stuck, new, event):
     assert ("web", event) in attrs.evolve(check, baseline=baseline).run(
         deep_copy(new)
     ).failing_cells
+
+
+@small_cluster()
+def test_a_stuck_rollout_does_not_excuse_the_removal_of_a_readiness_probe():
+    old, new = (MISTAKES["one_pod_in_each_zone"].objects(right=right) for right in (False, True))
+    del template_of(new[0])["spec"]["containers"][0]["readinessProbe"]
+    check = Check(events=("rollout", "bad-rollout"), fixes=False, fail_on="mistake")
+    baseline, lifecycle = baseline_of(check.run(deep_copy(old))), Lifecycle(previous=tuple(old))
+    result = attrs.evolve(check, baseline=baseline, lifecycle=lifecycle).run(new)
+    assert ("web", "bad-rollout") in result.failing_cells
 
 
 @small_cluster()

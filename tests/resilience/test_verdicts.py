@@ -2,7 +2,6 @@
 
 import json
 import signal
-from contextlib import nullcontext
 from types import SimpleNamespace
 from unittest.mock import patch
 
@@ -324,7 +323,7 @@ def test_a_second_of_outage_with_a_known_cause_is_no_regression():
 
 @pytest.mark.parametrize("interrupt", [KeyboardInterrupt, TimeUp])
 def test_a_finding_survives_an_interrupt_in_the_installation_and_in_the_fixes(interrupt):
-    with patch("kactors.resilience.runs.trial.prepare", side_effect=interrupt):
+    with patch("kactors.resilience.runs.boots.prepare", side_effect=interrupt):
         early = Check().run(with_wrong_ports(81))
     with patch("kactors.resilience.check.FixSearch.search", side_effect=interrupt):
         late = check(with_wrong_ports(81), fixes=True)
@@ -335,8 +334,10 @@ def test_a_finding_survives_an_interrupt_in_the_installation_and_in_the_fixes(in
 
 @pytest.mark.reports("cluster-not-up")
 def test_a_cluster_that_does_not_come_up_is_no_pass():
-    cluster = SimpleNamespace(is_up=False, violations=[SimpleNamespace(text="no leader")])
-    with patch("kactors.resilience.runs.trial._installed", return_value=nullcontext(cluster)):
+    def fail(environment, _installation):
+        environment.violations.append(SimpleNamespace(text="no leader"))
+
+    with patch("kactors.resilience.runs.trial._install", fail):
         judgement = Check().run(Web().objects).judgement
     assert (judgement.verdict, judgement.warnings) == ("inconclusive", ("no leader",))
 

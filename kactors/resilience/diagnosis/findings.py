@@ -199,6 +199,10 @@ def _weight(cause: Cause, impact: Impact) -> tuple[Any, ...]:
 def _diagnoses(trial: Trial) -> Iterator[Diagnosis]:
     """Yield the diagnoses that other modules report with their causes."""
     release = trial.installation.release
+    if trial.installation.lifecycle.previous is not None and not release.has_pods:
+        # Such objects serve the pods of other releases, so only their change can be judged.
+        yield from diagnose_upgrades(trial)
+        return
     for diagnosis in broken_services(release, programs=trial.programs):
         yield diagnosis
         if diagnosis.cause is Cause.SELECTS_OTHERS:  # the pods of hooks get calls in an upgrade

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kactors.resilience.diagnosis.causes import evicted_at_once, is_near_miss, replaced_at_once
+from kactors.resilience.diagnosis.changes.change import Change
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.diagnosis.limits import Baseline, Scope
 from kactors.resilience.inputs.lifecycle import UPGRADE
@@ -89,7 +90,7 @@ def _is_price_of_ending(
     cell, installation = baseline.cell_like(label, impact.event), trial.installation
     # A version that never becomes ready may have been harmless only as no rollout went on.
     has_ended = impact.event == "bad-rollout" or not (impact.stuck or impact.unending)
-    if not (cell and cell.is_stuck and has_ended):
+    if not (cell and cell.is_stuck and has_ended) or _has_lost_probe(workload, trial):
         return False
     if not impact.outage_s:
         return True
@@ -103,6 +104,15 @@ def _is_price_of_ending(
         return evicted_at_once(installation.release, workload, pods) <= spare
     needs_gap = baseline.knows((label, Cause.DISK_IN_ROLLOUT, ""), Severity.ADVICE)
     return needs_gap or replaced_at_once(workload, pods) <= spare
+
+
+def _has_lost_probe(workload: Workload, trial: Trial) -> bool:
+    """Return whether a change removes the readiness probe, which the baseline cannot tell."""
+    change = Change(trial.installation)
+    if change.new.main_container(workload).get("readinessProbe"):
+        return False
+    former = change.predecessors.get(workload)
+    return bool(former and change.old.main_container(former).get("readinessProbe"))
 
 
 def _has_first_calls(baseline: Baseline, label: str, impact: Impact) -> bool:

@@ -11,10 +11,11 @@ from kactors.resilience.diagnosis.upgrade_losses import losses_between, why_recr
 from kactors.resilience.inputs.application import why_not_application
 from kactors.resilience.inputs.lifecycle import ROLLBACK, ROLLOUT, UPGRADE
 from kactors.resilience.inputs.release import Release, Workload, identity_of, template_of
+from kactors.resilience.inputs.rollouts import kind_of
 from kactors.resilience.inputs.stand_ins import needs_of
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.trial import Trial
-from kactors.resilience.runs.upgrades import Upgrade, upgraded
+from kactors.resilience.runs.upgrades import REPLACED, Upgrade, upgraded
 from kactors.resilience.terms import INSTALL, OF_ROLLOUTS, Cause, Diagnosis, Fix, Severity, as_field
 from kactors.scenario.manifest_rendering import Deployer
 from kactors.scenario.script.hooks import (
@@ -317,7 +318,8 @@ def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> It
         is_slow = impact.stuck or impact.outage_s or "starting" in impact.failures
         if is_replaced and (impact.outage_s or impact.lost):
             title = (
-                f"{new.kind} {label} replaces {old.kind} {old.label}, and "
+                f"{kind_of(new.manifest)} {label} replaces {kind_of(old.manifest)} "
+                f"{old.label.removesuffix(REPLACED)}, and "
                 f"{trial.installation.lifecycle.deployer} deletes the one before the other is ready"
             )
             yield _no_overlap(title, new.manifest, new, event)

@@ -23,6 +23,7 @@ from kactors.api.patch.merge_patch import apply_merge_patch
 from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
 from kactors.evidence.notice import Notice
+from kactors.forks.forked_process import Progress
 from kactors.resilience.diagnosis.findings import Finding, Key
 from kactors.resilience.fixes.proposals import fix_for, why_standalone
 from kactors.resilience.fixes.value_search import Goal, ValueSearch, budget_goal, patch_goals
@@ -34,7 +35,7 @@ from kactors.resilience.inputs.stand_ins import autoscalers_for
 from kactors.resilience.patches import Change, simulated
 from kactors.resilience.runs.events import DRAINS, LOSSES
 from kactors.resilience.runs.installation import Installation
-from kactors.resilience.runs.trial import Progress, Trial
+from kactors.resilience.runs.trial import Trial
 from kactors.resilience.terms import INSTALL, Cause, Fix, Severity
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Source

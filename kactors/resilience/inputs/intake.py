@@ -40,7 +40,13 @@ from kactors.resilience.inputs.release import (
     template_of,
 )
 from kactors.resilience.inputs.resource_table import Table
-from kactors.resilience.inputs.rollouts import as_deployment, holder_of, is_retired, is_rollout
+from kactors.resilience.inputs.rollouts import (
+    as_deployment,
+    holder_of,
+    is_retired,
+    is_rollout,
+    unknown_strategy_fields,
+)
 from kactors.resilience.inputs.stand_ins import (
     assumptions_about,
     autoscalers_for,
@@ -250,7 +256,7 @@ class _Reader:
             return
         resource = REGISTRY.of_object(deployment)
         deployment, unknown = validated(deployment, resource, self.minor)
-        self._note_dropped(rollout, unknown)
+        self._note_dropped(rollout, [*unknown, *unknown_strategy_fields(rollout)])
         if retired:
             self.kept.pop(retired, None)
         self.kept[identity] = deployment
@@ -268,7 +274,8 @@ class _Reader:
     def _note_dropped(self, obj: Object, paths: Sequence[str]) -> None:
         for path in paths:
             self.note(Notice("fields-dropped", _DROPPED), f"{path} of {title_of(obj)}")
-            self.unknown_fields.append((obj, path))
+            if not _is_never_run(obj):
+                self.unknown_fields.append((obj, path))
 
     def _check_fields(self, obj: Object, resource: Resource, unknown: Sequence[str]) -> None:
         """Report the fields that are dropped, and those that only server-side apply refuses."""

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import lru_cache
+from itertools import starmap
 from pathlib import Path
 from typing import Any, Final
 
@@ -22,6 +23,7 @@ from kactors.resilience.inputs.prerequisites import (
     unknown_kinds,
 )
 from kactors.resilience.inputs.release import identity_of
+from kactors.resilience.inputs.rollouts import is_rollout
 from kactors.resilience.terms import INSTALL, Cause, Diagnosis, Refusal, Severity
 from kactors.scenario.charts.rendering import excuse_for, reason_of
 from kactors.scenario.errors import InvalidScenario
@@ -122,10 +124,14 @@ class Lifecycle:
 
 def _new_unknown_fields(old: Intake, new: Intake) -> Iterator[Diagnosis]:
     """Yield the misspelt or misplaced fields that a change adds; the old release bore its own."""
-    known = {(obj["kind"], path.rpartition(".")[2]) for obj, path in old.unknown_fields}
+
+    def key_of(obj: Object, path: str) -> tuple[str, str]:
+        return "Deployment" if is_rollout(obj) else obj["kind"], path.rpartition(".")[2]
+
+    known = set(starmap(key_of, old.unknown_fields))
     refused = [one.subject for one in new.refusals if one.helm in {0, helm_major()}]
     for obj, path in new.unknown_fields:
-        is_new = (obj["kind"], path.rpartition(".")[2]) not in known
+        is_new = key_of(obj, path) not in known
         # Most of a CRD is a schema of any content.
         if is_new and obj not in refused and obj["kind"] != "CustomResourceDefinition":
             yield Diagnosis(
@@ -166,9 +172,8 @@ def read_lifecycle(
         # Without the label, the objects of a bare chart would count as plain manifests.
         origin = {"metadata": {"labels": {HELM_RELEASE: options.release}}}
         previous = tuple(apply_merge_patch(obj, origin) for obj in old.objects)
-    lost = list(lost_references(source, old))
     if not chart_at(path) or not source.objects:
-        return Lifecycle(deployer=options.deployer, previous=previous, diagnoses=lost)
+        return Lifecycle(deployer=options.deployer, previous=previous)
     # Argo CD applies CRDs and Namespaces like all objects, and before those that need them.
     by_helm, namespace = options.deployer is not Deployer.ARGO_CD, options.namespace or "default"
     # Flux applies the objects beside a HelmRelease before its chart.
@@ -207,7 +212,7 @@ def read_lifecycle(
         upgrades=upgrades,
         previous=previous,
         refusals=refusals,
-        diagnoses=[*lost, *diagnoses],
+        diagnoses=diagnoses,
         warnings=list(dict.fromkeys(warnings)),
     )
 

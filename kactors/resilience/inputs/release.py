@@ -395,6 +395,11 @@ class Release:
         port = attrs.evolve(port, workloads=tuple(owners) or port.workloads, is_open=bool(owners))
         return attrs.evolve(port, strays=tuple(strays), is_blocked=is_blocked)
 
+    @property
+    def has_pods(self) -> bool:
+        """Whether it has pods that keep running."""
+        return any(workload.replicas for workload in self.workloads)
+
     def settings_of(self, workload: Workload) -> str:
         """Return the settings of a workload's containers, and its ConfigMaps, as lines of text."""
         return settings_of_pod(workload.spec, self.of_kind("ConfigMap", workload.namespace))

@@ -4,7 +4,7 @@ Source: argo-rollouts pkg/apis/rollouts/v1alpha1/types.go, rollout/templateref.g
 utils/defaults/defaults.go.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from kactors.api.meta import name_of, namespace_of
@@ -16,6 +16,22 @@ from kactors.scenario.errors import InvalidScenario
 
 #: The annotation of a Deployment that stands for the Rollout with its name.
 _MARK: Final = "kactors.dev/rollout"
+#: Its value if the user also has a Deployment with that name, which holds the pod template.
+_BESIDE: Final = "beside-deployment"
+_STRATEGY_FIELDS: Final = {
+    "blueGreen": """
+        abortScaleDownDelaySeconds activeMetadata activeService antiAffinity autoPromotionEnabled
+        autoPromotionSeconds maxUnavailable postPromotionAnalysis prePromotionAnalysis
+        previewMetadata previewReplicaCount previewService scaleDownDelayRevisionLimit
+        scaleDownDelaySeconds
+    """,
+    "canary": """
+        abortScaleDownDelaySeconds analysis antiAffinity canaryMetadata canaryService
+        dynamicStableScale maxSurge maxUnavailable minPodsPerReplicaSet pingPong
+        replicaProgressThreshold scaleDownDelayRevisionLimit scaleDownDelaySeconds stableMetadata
+        stableService steps trafficRouting
+    """,
+}
 _OWN_FIELDS: Final = (
     "strategy", "workloadRef", "rollbackWindow", "progressDeadlineAbort", "restartAt", "analysis",
 )  # fmt: skip
@@ -36,6 +52,22 @@ def is_rollout(obj: Object) -> bool:
 def kind_of(obj: Object) -> str:
     """Return the kind of an object as the user has written it."""
     return "Rollout" if field(obj, "metadata", "annotations", _MARK) else str(obj["kind"])
+
+
+def is_other_object(old: Object, new: Object) -> bool:
+    """Return whether two Deployments of one name stand for a Deployment and a Rollout."""
+    marks = {field(obj, "metadata", "annotations", _MARK) for obj in (old, new)}
+    return marks == {None, "true"}
+
+
+def unknown_strategy_fields(rollout: Object) -> Iterator[str]:
+    """Yield the paths of the fields that the strategy of a Rollout does not have."""
+    for name, settings in rollout["spec"]["strategy"].items():
+        if name not in _STRATEGY_FIELDS:
+            yield f"spec.strategy.{name}"
+        elif isinstance(settings, dict):
+            known = _STRATEGY_FIELDS[name].split()
+            yield from (f"spec.strategy.{name}.{key}" for key in settings if key not in known)
 
 
 def _reference_of(rollout: Object) -> Object | None:
@@ -90,7 +122,8 @@ def as_deployment(rollout: Object, holder: Object) -> Object:
     if isinstance(labels, dict) and isinstance(stable or active, dict):
         labels.update(stable or active)
     if isinstance(annotations := metadata.get("annotations") or {}, dict):
-        metadata["annotations"] = annotations | {_MARK: "true"}
+        is_beside = (holder["kind"], name_of(holder)) == ("Deployment", name_of(rollout))
+        metadata["annotations"] = annotations | {_MARK: _BESIDE if is_beside else "true"}
     return deployment
 
 

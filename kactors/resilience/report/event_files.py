@@ -28,11 +28,12 @@ def event_files(trial: Trial, path: Path) -> dict[Path, str]:
     installation = trial.installation
     objects_path = path.with_name(f"{path.stem}-objects.yaml")
     objects = installation.scenario.workload
-    scenarios = [_with_goals(installation, event, impacts) for event, impacts in trial.runs]
+    runs = [(event, impacts) for event, impacts in trial.runs if not event.spared]
+    scenarios = [_with_goals(installation, event, impacts) for event, impacts in runs]
     text = scenarios_to_yaml(
         scenarios,
         references=[(objects_path.name, objects)],
-        descriptions={e.scenario.name: f"{capitalized(e.description)}." for e, _ in trial.runs},
+        descriptions={e.scenario.name: f"{capitalized(e.description)}." for e, _ in runs},
     )
     return {path: text, objects_path: as_yaml(objects)}
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from functools import cached_property, partial
+from itertools import product
 from operator import eq
 from typing import Any, Final
 
@@ -186,8 +187,8 @@ class Result:
 
     def is_to_blame(self, finding: Finding) -> bool:
         """Return whether a finding violates, or shows in one of the `failing_cells`."""
-        cells = self.failing_cells
-        return self.fails(finding) or any((finding.workload, e) in cells for e in finding.events)
+        cells = product((finding.workload, *finding.dependents), finding.events)
+        return self.fails(finding) or not self.failing_cells.keys().isdisjoint(cells)
 
     def _matters(self, finding: Finding) -> bool:
         if self.fail_on == MISTAKE:

@@ -6,6 +6,7 @@ from typing import Any
 
 import attrs
 
+from kactors.api.objects import field
 from kactors.evidence.notice import Notice
 from kactors.resilience.command import chart_options_of
 from kactors.resilience.inputs.gitops import argo_cd, kustomize
@@ -108,6 +109,16 @@ class Application:
     paths: frozenset[Path]
     lineage: tuple[str, ...] = ()
     is_deployed: bool = False
+
+    @property
+    def destination(self) -> tuple[object, ...] | None:
+        """What it has in common with all applications of its cluster; None if that is unknown."""
+        if not (self.is_deployed and isinstance(self.source, Deployed)):
+            return None
+        of_argo_cd = field(self.source.manifest.obj, "spec", "destination")
+        of_flux = field(self.source.manifest.obj, "spec", "kubeConfig")
+        server = [field(of_argo_cd or {}, key) for key in ("server", "name")]
+        return self.lineage[0], self.cluster and self.cluster.entry, str((server, of_flux))
 
     def is_below(self, folder: Path) -> bool:
         """Return whether it belongs to the check of a folder."""

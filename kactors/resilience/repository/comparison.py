@@ -5,15 +5,17 @@ import re
 from base64 import b64decode
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
 from typing import Final
 
+from kactors.api.manifest_folders import is_manifest
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.resilience.inputs.lifecycle import read_lifecycle
 from kactors.resilience.inputs.reading import Reading
-from kactors.resilience.repository.application import Application
+from kactors.resilience.repository.application import Application, Folder
 from kactors.resilience.repository.discovery import LEFT_OUT
+from kactors.resilience.repository.revision import Tree
 
 Words = list[str] | None
 #: After these warnings, a change may be in what was not read.
@@ -117,3 +119,23 @@ def paired(
             if old := next((old for old in free if is_match(old, new)), None):
                 pairs[new] = old
     return pairs
+
+
+def is_left_over(application: Application, tree: Tree, old_tree: Tree) -> bool:
+    """Return whether unchanged files only count as an application since nothing uses them."""
+    if application.is_deployed:
+        return False
+    with suppress(OSError):
+        files = [path for path in application.paths if (tree.top / path).is_file()]
+        return all((tree.top / f).read_bytes() == (old_tree.top / f).read_bytes() for f in files)
+    return False
+
+
+def is_taken_up(old: Application, news: Sequence[Application], tree: Tree) -> bool:
+    """Return whether a folder is no application any more since a deployer or an overlay uses it."""
+    if not isinstance(old.source, Folder) or old.lineage[1:]:
+        return False
+    if any(new.lineage[:1] == old.lineage for new in news):  # only deployers are left in it
+        return False
+    files = filter(Path.is_file, map(tree.top.joinpath, old.source.files))
+    return any(old.source.is_package or is_manifest(file) for file in files)

@@ -5,15 +5,17 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+import attrs
+
 from kactors.evidence.notice import Notice
-from kactors.resilience.check import NoWorkloads
+from kactors.forks.forked_process import Progress
+from kactors.resilience.check import Check, NoWorkloads
 from kactors.resilience.command import BadOptions, Earlier, check_of, read_path, scratch_folders
 from kactors.resilience.diagnosis.limits import Baseline
 from kactors.resilience.inputs.gitops.repository import Repository
 from kactors.resilience.inputs.reading import Reading
 from kactors.resilience.repository.revision import Tree, export, is_tracked
 from kactors.resilience.repository.settings import narrowed, with_absolute_paths
-from kactors.resilience.runs.trial import Progress
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import RenderingLost
 from kactors.scenario.path_kinds import STDIN
@@ -66,6 +68,22 @@ def earlier_of(
             raise KeyboardInterrupt from None
         return _without_old_release(tree, problem, baseline)
     return Earlier(old.source, baseline)
+
+
+def check_without_workloads(
+    name: str, reading: Reading, earlier: Earlier, options: Mapping[str, Any]
+) -> Check:
+    """Return the check that compares the objects of a release with the old ones, and runs none."""
+    check = check_of(Path(), reading, earlier, {**options, "fixes": False})
+    check = attrs.evolve(check, name=name, needs_workloads=False)
+    return narrowed(check, check.release_of(reading.source.objects))
+
+
+def earlier_without_workloads(name: str, old: Reading, options: Mapping[str, Any]) -> Earlier:
+    """Return an old release whose baseline has what each of its upgrades would bring."""
+    check = check_without_workloads(name, old, Earlier(old.source), options)
+    result = check.run(old.source.objects)
+    return Earlier(old.source, Baseline.parse(json.dumps(result.as_json()), name))
 
 
 def at_revision(path: Path, options: Mapping[str, Any], look: Progress, new: Reading) -> Earlier:

@@ -14,6 +14,8 @@ from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
 from kactors.plain_text import counted, listed
+from kactors.resilience.report import sarif, text
+from kactors.resilience.report.result import Result
 from kactors.scenario.manifest_files import Origin
 from kactors.search.junit import Case
 
@@ -36,6 +38,17 @@ class Report(NamedTuple):
     markdown: str
     sarif: list[Object]
     suites: list[tuple[str, list[Case]]]
+
+    @classmethod
+    def of(cls, result: Result, origin: Origin) -> "Report":
+        """Return the report about the application that is defined at a place."""
+        return cls(
+            result.judgement,
+            result.as_json(),
+            text.markdown(result, origin),
+            sarif.results_of(result, origin),
+            text.suites(result),
+        )
 
 
 @attrs.frozen

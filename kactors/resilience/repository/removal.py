@@ -9,6 +9,7 @@ from kactors.api.objects import Object
 from kactors.errors import KactorsError
 from kactors.plain_text import listed
 from kactors.resilience.command import scratch_folders
+from kactors.resilience.inputs.reading import Reading
 from kactors.resilience.repository.application import Application
 from kactors.resilience.repository.discovery import LEFT_OUT
 from kactors.resilience.repository.revision import Tree
@@ -21,16 +22,22 @@ _STORES: Final = {
 }
 
 
-def data_note(old: Application, tree: Tree, options: Mapping[str, Any]) -> str:
-    """Return a sentence about the data that goes with an application; empty if it has none."""
+def read_removed(old: Application, tree: Tree, options: Mapping[str, Any]) -> Reading | None:
+    """Render an application that is gone; None if that fails."""
     with suppress(KactorsError), tree.entered(), scratch_folders() as scratch:
         # With an empty folder of charts, nothing is downloaded.
-        source = old.read({**options, "charts": options["charts"] or scratch()}, scratch).source
-        if stores := listed(_stores_in(source.objects), most=6):
-            return f"A deployer that prunes deletes data with it, unless that is retained: {stores}"
-        if LEFT_OUT.isdisjoint(warning.code for warning in source.ignored):
-            return ""
-    return _UNKNOWN
+        return old.read({**options, "charts": options["charts"] or scratch()}, scratch)
+    return None
+
+
+def data_note(reading: Reading | None) -> str:
+    """Return a sentence about the data that goes with an application; empty if it has none."""
+    if reading is None:
+        return _UNKNOWN
+    if stores := listed(_stores_in(reading.source.objects), most=6):
+        return f"A deployer that prunes deletes data with it, unless that is retained: {stores}"
+    is_whole = LEFT_OUT.isdisjoint(warning.code for warning in reading.source.ignored)
+    return "" if is_whole else _UNKNOWN
 
 
 def _stores_in(objects: Iterable[Object]) -> Iterator[str]:

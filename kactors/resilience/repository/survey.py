@@ -10,11 +10,11 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.dumps.dump import read_dump
-from kactors.api.manifest_folders import is_manifest
 from kactors.api.meta import name_of
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import Acceptance, WarningText
 from kactors.evidence.notice import Notice
+from kactors.forks.forked_process import Progress
 from kactors.plain_text import listed
 from kactors.resilience.check import Check, NoWorkloads
 from kactors.resilience.command import (
@@ -28,18 +28,22 @@ from kactors.resilience.diagnosis.limits import Baseline
 from kactors.resilience.inputs.gitops.repository import Repository
 from kactors.resilience.inputs.reading import Reading, has_workloads, with_notes
 from kactors.resilience.inputs.resource_table import read_table
-from kactors.resilience.report import sarif, text
 from kactors.resilience.report.places import template_in
 from kactors.resilience.report.result import Result
 from kactors.resilience.repository import comparison
-from kactors.resilience.repository.application import Application, Folder
+from kactors.resilience.repository.application import Application
+from kactors.resilience.repository.dependents import Dependents
 from kactors.resilience.repository.discovery import discover
-from kactors.resilience.repository.old_release import earlier_of
+from kactors.resilience.repository.old_release import (
+    check_without_workloads,
+    earlier_of,
+    earlier_without_workloads,
+)
 from kactors.resilience.repository.outcome import Entry, Outcome, Report, Status
-from kactors.resilience.repository.removal import data_note
+from kactors.resilience.repository.removal import data_note, read_removed
 from kactors.resilience.repository.revision import Tree, export
 from kactors.resilience.repository.settings import narrowed, settings_of, with_absolute_paths
-from kactors.resilience.runs.trial import Progress
+from kactors.resilience.terms import Diagnosis
 from kactors.scenario.errors import InvalidScenario
 
 _CUT_OFF: Final = "the command ended before its turn: run it again, with more time"
@@ -66,7 +70,11 @@ class Survey:
     #: The settings and the values of ``--accept`` that have had an effect.
     _used: set[tuple[str, str]] = attrs.field(factory=set, init=False)
     _top: Path = attrs.field(factory=Path, init=False)
+    _dependents: Dependents = attrs.field(init=False)
     _is_done: bool = attrs.field(default=False, init=False)
+
+    def __attrs_post_init__(self) -> None:
+        self._dependents = Dependents(self.options)
 
     @property
     def _acceptance(self) -> Acceptance:
@@ -107,7 +115,7 @@ class Survey:
                 old_tree = export(self.root, previous, scratch())
             self._top = tree.top
             with tree.entered():
-                news = self._discover(tree, scratch)
+                news = every = self._discover(tree, scratch)
                 olds = self._discover(old_tree, scratch) if old_tree else []
                 # One that moves into the folder or out of it is neither new nor removed.
                 names = {one.name for one in (*news, *olds) if one.is_below(below)}
@@ -118,9 +126,12 @@ class Survey:
                 waiting = [new for new, entry in self._entries.items() if entry.reason == _CUT_OFF]
                 for number, new in enumerate(waiting, 1):
                     self._settle(new, pairs.get(new), old_tree, f"{number} of {len(waiting)}")
-            self._doubt_removals(news, pairs)
-            if old_tree:
-                self._name_lost_data(old_tree)
+                self._doubt_removals(news, pairs)
+                if old_tree:
+                    self._read_removed(old_tree)
+                    self._settle_dependents(every, pairs, old_tree)
+                else:
+                    self._warnings += self._missing_from_baseline(every)
         self._warnings += self._unused()
         self._is_done = True
 
@@ -173,27 +184,49 @@ class Survey:
             old, entry = pairs.get(new), self._entries[new]
             former = old.name if old and old.name != new.name else ""
             is_same = comparison.has_moved_inputs if former else comparison.has_same_inputs
-            if is_same(old, new) if old else _is_left_over(new, tree, old_tree):
+            if is_same(old, new) if old else comparison.is_left_over(new, tree, old_tree):
                 entry = attrs.evolve(entry, status=Status.UNCHANGED, reason="")
             self._entries[new] = attrs.evolve(entry, former=former)
             if entry.status is Status.UNCHANGED and not new.source:
                 del self._entries[new]
         for old in olds:
-            if old.source and old not in pairs.values() and not _is_taken_up(old, news, tree):
+            is_gone = old.source and old not in pairs.values()
+            if is_gone and not comparison.is_taken_up(old, news, tree):
                 self._enter_removal(old)
         return pairs
 
     def _enter_removal(self, old: Application, note: str = "") -> None:
-        reason = "it is no longer deployed, and what depends on it was not checked"
+        reason = "it is no longer deployed, and no event tests what depends on it"
         reason += f". {note}" * bool(note)
         warning = Notice("application-removed", f"{old.name}: {reason}", application=old.name)
         self._entries[old] = Entry(old.name, old.origin, Status.REMOVED, reason, warning=warning)
 
-    def _name_lost_data(self, old_tree: Tree) -> None:
+    def _read_removed(self, old_tree: Tree) -> None:
         for old, entry in [*self._entries.items()]:
             if entry.status is Status.REMOVED:
                 self._progress(f"looking for the data of {old.name}")
-                self._enter_removal(old, data_note(old, old_tree, self.options))
+                reading = read_removed(old, old_tree, self.options)
+                self._enter_removal(old, data_note(reading))
+                if reading:
+                    self._dependents.add_old(old, reading, old.name)
+
+    def _missing_from_baseline(self, every: Sequence[Application]) -> Iterator[Notice]:
+        for name in sorted(self._baselines.keys() - {one.name for one in every}):
+            text = f"{name} of the baseline is no longer deployed, or has another name"
+            yield Notice("application-removed", text, application=name)
+
+    def _settle_dependents(
+        self, every: Sequence[Application], pairs: Mapping[Application, Application], old_tree: Tree
+    ) -> None:
+        """Check the applications that need what the change takes from others."""
+        changed = [new for new, e in self._entries.items() if e.status is not Status.UNCHANGED]
+        for new, found in self._dependents.find(every, changed, self._progress):
+            reason = found if isinstance(found, str) else _CUT_OFF
+            former = self._entries[new].former if new in self._entries else ""
+            entry = Entry(new.name, new.origin, Status.NOT_CHECKED, reason, former=former)
+            self._entries[new] = entry
+            if not isinstance(found, str):
+                self._settle(new, pairs.get(new), old_tree, "a dependent", tuple(found))
 
     def _doubt_removals(self, news: Sequence[Application], paired: Container[Application]) -> None:
         """Take back the removals below a parent that was not checked, which may still have them."""
@@ -214,9 +247,14 @@ class Survey:
                 del self._entries[new]
 
     def _settle(
-        self, new: Application, old: Application | None, old_tree: Tree | None, count: str
+        self,
+        new: Application,
+        old: Application | None,
+        old_tree: Tree | None,
+        count: str,
+        dangling: tuple[Diagnosis, ...] = (),
     ) -> None:
-        """Give an application its status."""
+        """Give an application its status; one with dangling references is checked in any case."""
         self._progress(f"{count}: {new.name}")
         entry = self._entries[new]
         if new.source is None:
@@ -226,9 +264,12 @@ class Survey:
             with scratch_folders() as scratch:
                 reading = new.read(self.options, scratch)
                 earlier = Earlier(baseline=self._baselines.get(old.name if old else new.name))
+                if old_tree:
+                    self._dependents.add_new(new, reading)
                 if old and old_tree:
                     read_old = cache(lambda: old.read(self.options, scratch))
-                    if self._renders_as_before(new, reading, old, read_old, old_tree):
+                    is_same = self._renders_as_before(new, reading, old, read_old, old_tree)
+                    if is_same and not dangling:
                         changed = listed(comparison.changed_inputs(old, new))
                         reason = "it renders as before" + f", in spite of {changed}" * bool(changed)
                         entry = attrs.evolve(entry, status=Status.UNCHANGED, reason=reason)
@@ -238,7 +279,19 @@ class Survey:
                         old.name, old_tree, read_old, self.options,
                         lambda step: self.look(f"{count}: {step}"), earlier.baseline,
                     )  # fmt: skip
-                self._check(new, reading, earlier, count)
+                    if not earlier.warnings:
+                        self._dependents.add_old(old, read_old(), new.name)
+                earlier = earlier._replace(diagnoses=dangling)
+                try:
+                    self._check(new, reading, earlier, count)
+                except NoWorkloads as problem:
+                    self._entries[new] = self._without_workloads(new, str(problem), earlier)
+                    if old and old_tree and not (earlier.warnings or self._entries[new].finding):
+                        with old_tree.entered():
+                            earlier = earlier_without_workloads(old.name, read_old(), self.options)
+                        self._compare(new, reading, earlier._replace(diagnoses=dangling))
+                    elif dangling:
+                        self._compare(new, reading, Earlier(reading.source, diagnoses=dangling))
         except KactorsError as problem:
             origin = template_in(str(problem)) or entry.origin
             self._entries[new] = attrs.evolve(entry, origin=origin, reason=str(problem))
@@ -292,27 +345,30 @@ class Survey:
                 if not early:
                     raise
                 result = attrs.evolve(early[0], interrupted=True)
-        except NoWorkloads as problem:
-            self._entries[new] = self._without_workloads(new, str(problem), earlier)
-            return
+        except NoWorkloads:
+            raise
         except InvalidScenario as problem:
             raise with_notes(problem, reading.source.ignored) from None
         self._note_use(check, result)
-        report = Report(
-            result.judgement,
-            result.as_json(),
-            text.markdown(result, new.origin),
-            sarif.results_of(result, new.origin),
-            text.suites(result),
-        )
         is_new = self.options["previous"] and not (earlier.source or earlier.warnings)
         reason = "".join(earlier.warnings) or "it has no old release" * bool(is_new)
         self._entries[new] = attrs.evolve(
-            entry, status=Status.CHECKED, reason=reason, report=report
+            entry, status=Status.CHECKED, reason=reason, report=Report.of(result, new.origin)
         )
         self.on_result(result)
         if result.interrupted:
             raise KeyboardInterrupt
+
+    def _compare(self, new: Application, reading: Reading, earlier: Earlier) -> None:
+        """Give an application without workloads a report if its change is a mistake."""
+        check = check_without_workloads(new.name, reading, earlier, self.options)
+        result = check.run(reading.source.objects)
+        self._note_use(check, result)
+        if result.judgement.verdict == "violated":
+            report = Report.of(result, new.origin)
+            entry = self._entries[new]
+            self._entries[new] = attrs.evolve(entry, reason="", warning=None, report=report)
+            self.on_result(result)
 
     def _without_workloads(self, new: Application, reason: str, earlier: Earlier) -> Entry:
         entry = attrs.evolve(self._entries[new], status=Status.WITHOUT_WORKLOADS, reason=reason)
@@ -357,26 +413,6 @@ def _tree_of(folder: Path) -> tuple[Tree, Path]:
     repository, absolute = Repository(folder), folder.resolve()
     top = repository.root if repository.has_git else absolute
     return Tree(top, str(folder)), absolute.relative_to(top)
-
-
-def _is_left_over(application: Application, tree: Tree, old_tree: Tree) -> bool:
-    """Return whether unchanged files only count as an application since nothing uses them."""
-    if application.is_deployed:
-        return False
-    with suppress(OSError):
-        files = [path for path in application.paths if (tree.top / path).is_file()]
-        return all((tree.top / f).read_bytes() == (old_tree.top / f).read_bytes() for f in files)
-    return False
-
-
-def _is_taken_up(old: Application, news: Sequence[Application], tree: Tree) -> bool:
-    """Return whether a folder is no application any more since a deployer or an overlay uses it."""
-    if not isinstance(old.source, Folder) or old.lineage[1:]:
-        return False
-    if any(new.lineage[:1] == old.lineage for new in news):  # only deployers are left in it
-        return False
-    files = filter(Path.is_file, map(tree.top.joinpath, old.source.files))
-    return any(old.source.is_package or is_manifest(file) for file in files)
 
 
 def _baselines_in(file: Path, *, has_old_version: bool) -> dict[str, Baseline]:

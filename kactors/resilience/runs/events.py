@@ -75,6 +75,7 @@ class Event:
         hosts: the hosts that it takes down.
         prelude: the steps that lead from the installed release to its beginning.
         moved: the labels of the workloads whose port it changes.
+        spared: the labels of the workloads whose pods its drains leave alone.
     """
 
     kind: str
@@ -84,6 +85,7 @@ class Event:
     hosts: tuple[str, ...] = ()
     prelude: tuple[Step, ...] = ()
     moved: tuple[str, ...] = ()
+    spared: tuple[str, ...] = ()
 
     @property
     def description(self) -> str:
@@ -118,9 +120,8 @@ def events_for(
     if observed:
         yield plan.event("bad-rollout", steps=map(_bad_rollout, observed), only=observed)
     worst_nodes = _worst_places(placement)
-    for node in worst_nodes:
-        yield plan.event("drain", node, steps=[Drain(node, at_s=BEGIN_S, patience_s=_LONGEST_S)])
-    yield plan.event("upgrade", steps=[DrainInTurn(zones, at_s=BEGIN_S, patience_s=_LONGEST_S)])
+    yield from plan.drains(worst_nodes)
+    yield from plan.drains_without_rivals()
     for node in worst_nodes:
         yield plan.event("node-loss", node, hosts=(node,))
     by_zone = {label: [zones[node] for node in nodes] for label, nodes in placement.items()}
@@ -205,6 +206,30 @@ class _Planner:
         )
         tested = tuple(workload.label for workload in only) or tuple(self.placement)
         return Event(kind, place, tested, scenario, tuple(hosts))
+
+    def drains(self, nodes: Sequence[str], only: Sequence[Workload] = ()) -> Iterator[Event]:
+        """Yield the drain of each of some nodes, and that of all nodes in turn."""
+        for node in nodes:
+            drain = Drain(node, at_s=BEGIN_S, patience_s=_LONGEST_S)
+            yield self.event("drain", node, steps=[drain], only=only)
+        every = self.installation.cluster.topology.node_names
+        in_turn = DrainInTurn(every, at_s=BEGIN_S, patience_s=_LONGEST_S)
+        yield self.event("upgrade", steps=[in_turn], only=only)
+
+    def drains_without_rivals(self) -> Iterator[Event]:
+        """Yield the drains in which a workload is the first to use a budget that it shares."""
+        release = self.installation.release
+        budgets = {
+            workload: set(map(identity_of, release.budgets_of(workload)))
+            for workload in release.workloads
+            if workload.label in self.placement
+        }
+        for workload, own in budgets.items():
+            rivals = tuple(w.label for w in budgets if w is not workload and own & budgets[w])
+            if rivals and workload.replicas > 1:
+                nodes = _worst_places({workload.label: self.placement[workload.label]})
+                for event in self.drains(nodes, only=[workload]):
+                    yield attrs.evolve(event, spared=rivals)
 
     def _calls(self, lost: Sequence[str]) -> Iterator[Calls]:
         """Yield the clients: on nodes that stay up, since a lost client complains to nobody."""

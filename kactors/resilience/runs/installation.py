@@ -31,7 +31,12 @@ from kactors.resilience.inputs.rollouts import retarget
 from kactors.resilience.inputs.sync_rules import deployer_assumptions
 from kactors.resilience.inputs.webhooks import KINDS, Webhook, all_webhooks, webhooks_of
 from kactors.resilience.runs.assumptions import HOOK_S, Assumptions
-from kactors.resilience.runs.sizing import Cluster, sized_for, with_node_selector
+from kactors.resilience.runs.sizing import (
+    Cluster,
+    is_too_large_to_crowd,
+    sized_for,
+    with_node_selector,
+)
 from kactors.resilience.runs.volumes import storage_assumptions, storage_for
 from kactors.resilience.terms import as_field
 from kactors.scenario.manifest_files import leaves_of
@@ -265,6 +270,12 @@ class Installation:
         ]
         if undeclared:
             yield f"These ports are open, though not declared: {listed(undeclared)}."
+        yield from self._sentences_about_placement()
+
+    def _sentences_about_placement(self) -> Iterator[str]:
+        workloads = self.release.workloads
+        if spread := [workload.label for workload in workloads if self._is_left_spread(workload)]:
+            yield f"No zone has enough nodes for all pods of {listed(spread)}."
         keys = {rule["topologyKey"]: None for w in workloads for rule in _topology_rules(w.spec)}
         for key in () if self.cluster.is_given else keys:
             if key != usual_key(key):
@@ -330,6 +341,9 @@ class Installation:
                 settings[key] = "0"
         return {PREFIX + key: value for key, value in settings.items()}
 
+    def _is_left_spread(self, workload: Workload) -> bool:
+        return not self.cluster.is_given and is_too_large_to_crowd(workload)
+
     def _unlucky_preferences(self, workload: Workload) -> list[Object]:
         """Return node preferences that crowd a workload's pods, as a busy cluster may.
 
@@ -343,6 +357,7 @@ class Installation:
             or workload.kind == "DaemonSet"
             or self.assumptions.of(workload).placement != "unlucky"
             or (workload.replicas > 1 and workload.spreads_over(ZONE, required=False))
+            or self._is_left_spread(workload)
         ):
             return []
         zone = {"matchExpressions": [{"key": ZONE, "operator": "In", "values": [nodes[0].zone]}]}

@@ -40,13 +40,14 @@ from kactors.resilience.runs.events import (
     DRAINS,
     LOSSES,
     NOTICED_S,
+    ROLLOUTS,
     Event,
     main_port,
 )
 from kactors.resilience.runs.impact import Impact, Second, WaitReason
 from kactors.resilience.runs.installation import WORKLOAD, Installation
 from kactors.resilience.runs.shortcuts import allows_shortcuts
-from kactors.resilience.runs.slow_starts import SlowStarts
+from kactors.resilience.runs.slow_starts import StartsInDrains, StartsInRollouts
 from kactors.resilience.runs.steady_calls import SteadyCalls
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -154,8 +155,7 @@ class Observation:
         injector.start()
         environment.admin.start(scenario.script)
         limit_s = scenario.chaos_s + (_CAUGHT_UP_S if self._event.kind == "control-plane" else -1)
-        is_drain = self._event.kind in DRAINS
-        starts = SlowStarts(environment, self._installation.release) if is_drain else None
+        starts = self._slow_starts()
         over_for_s = 0
         while over_for_s < _AFTERMATH_S and environment.clock.now_s < limit_s:
             environment.second()
@@ -197,6 +197,19 @@ class Observation:
                 yield workload.label
 
     # -- following the run -----------------------------------------------------------------
+
+    def _slow_starts(self) -> StartsInDrains | None:
+        """Let new pods lose their races; return what has to be updated each second."""
+        environment, event = self._environment, self._event
+        if event.kind in ROLLOUTS:
+            StartsInRollouts(
+                environment, self._pods, {w.label: self._needed(w) for w in self._workloads}
+            )
+        if event.kind not in DRAINS:
+            return None
+        for label in event.spared:
+            environment.admin.spared.update(map(uid_of, self._pods.get(label, ())))
+        return StartsInDrains(environment, self._installation.release)
 
     def _start_clients(self) -> None:
         ports = self._installation.release.ports

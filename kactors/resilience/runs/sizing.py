@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, groupby, zip_longest
-from math import ceil
+from math import ceil, log2
 from typing import Final
 
 import attrs
@@ -140,7 +140,18 @@ def _nodes_per_zone(workloads: Sequence[Workload], zones: int) -> int:
         allowed = len({*_named_values([workload.spec], ZONE)}) or zones
         counts.append(ceil(1.25 * (workload.replicas + 1) / allowed))
         counts.append(workload.replicas if workload.replicas <= _CROWDED_MAX else 0)
+    for workload in workloads:
+        # Whether a DaemonSet has more pods than this must not depend on the other workloads.
+        path = "spec", "updateStrategy", "rollingUpdate", "maxUnavailable"
+        at_once = field(workload.manifest, *path) if workload.kind == "DaemonSet" else None
+        if isinstance(at_once, int) and at_once < _NODES_MAX:
+            counts.append(ceil((at_once + 1) / zones))
     return max(counts)
+
+
+def is_too_large_to_crowd(workload: Workload) -> bool:
+    """Return whether one zone has room for a workload only if others have enlarged the cluster."""
+    return workload.replicas > _CROWDED_MAX and _keeps_apart(workload)
 
 
 def _keeps_apart(workload: Workload) -> bool:
@@ -160,9 +171,12 @@ def _capacity(workloads: Sequence[Workload], surviving_nodes: int) -> dict[str, 
         pods = max(min(workload.replicas, 10), ceil(workload.replicas / surviving_nodes))
         requests = total_requests(workload.spec, _requests_or_limits)
         total.update({key: 2 * pods * n for key, n in requests.items()})
-    return _offering(
-        {key: total[key] + SMALLEST_NODE.get(key, 0) for key in (*SMALLEST_NODE, *total)}
-    )
+    # With few sizes, the versions of a release can usually share the boot of their cluster.
+    room = {
+        key: least * 2 ** max(1, ceil(log2(1 + total[key] / least)))
+        for key, least in SMALLEST_NODE.items()
+    }
+    return _offering(room | {key: total[key] for key in total if key not in room})
 
 
 def _offering(room: Amounts) -> dict[str, str]:

@@ -13,11 +13,12 @@ from kactors.api.registry import REGISTRY
 from kactors.controllers.pods import node_of
 from kactors.evidence.notice import Notice
 from kactors.faults import disk as _disk  # noqa: F401 - or each copy with a fault would load it
-from kactors.forks.forked_process import Death, in_copies
+from kactors.forks.forked_process import Death, Progress, in_copies
 from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.lifecycle import ROLLOUT
 from kactors.resilience.inputs.release import REQUIRED, Workload, identity_of, template_of
 from kactors.resilience.inputs.stand_ins import needs_of
+from kactors.resilience.runs.boots import Boots
 from kactors.resilience.runs.events import (
     ALL_EVENTS,
     CHANGES,
@@ -38,7 +39,6 @@ from kactors.runtime.sim.huge_pages import keep_small_pages
 from kactors.safe_output import printable
 from kactors.scenario.manifest_files import keys_of, versions_defined_by
 from kactors.scenario.runner.convergence import unsettled
-from kactors.scenario.runner.run import Options, prepare
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.helm import HelmFailed
@@ -51,9 +51,6 @@ from kactors.search.user_code import users_line
 _LOG_LINES: Final = 5
 #: The resources whose objects findings name, although the manifests do not.
 _GENERATED: Final = ("pods", "replicasets", "persistentvolumeclaims", "persistentvolumes", "nodes")
-
-Progress = Callable[[str], bool]
-"""Receives the present activity; returns whether Ctrl-C or the time limit has ended the command."""
 
 
 @attrs.define
@@ -146,6 +143,15 @@ class Trial:
         return {event: worst_of(impacts) for event, impacts in by_event.items()}
 
 
+#: The attributes of a trial that come back from the process of an installation.
+_RESULTS: Final = tuple(
+    name for name in attrs.fields_dict(Trial) if name not in {"installation", "kinds"}
+)
+_Run = Callable[[RunEnvironment, Installation, list[Event]], None]
+#: Installs a release in a booted cluster, and passes its events to the `_Run`.
+_Stage = Callable[[RunEnvironment, Trial, _Run], None]
+
+
 def run_trial(
     installation: Installation,
     kinds: Collection[str],
@@ -153,6 +159,7 @@ def run_trial(
     seed: int,
     processes: int,
     progress: Progress,
+    boots: Boots,
 ) -> Trial:
     """Install a release, and run the events of some kinds.
 
@@ -161,11 +168,31 @@ def run_trial(
     """
     keep_small_pages()
     trial = Trial(installation, kinds)
-    try:
-        _run_events(trial, seed, processes, progress)
-    except KeyboardInterrupt as interrupt:  # also the time limit; the runs so far still count
+
+    def run_stage(scenario: Scenario, stage: _Stage) -> None:
+        def work(environment: RunEnvironment, own_progress: Progress) -> dict[str, object]:
+            with _ended_by_interrupt(trial):
+                stage(environment, trial, partial(_run_events, trial, processes, own_progress))
+            return {name: getattr(trial, name) for name in _RESULTS}
+
         trial.is_complete = False
-        trial.cut_off.append(cut_off("the installation", users_line(interrupt)))
+        results = boots.use(scenario, seed, work, progress)
+        if isinstance(results, Death):
+            text = f"events are missing, because the process of the installation {results.why}"
+            trial.lost.append(Notice("runs-lost", text))
+            return
+        for name, value in results.items():
+            setattr(trial, name, value)
+
+    with _ended_by_interrupt(trial):
+        releases = installation.release, upgraded(installation, ROLLOUT).release
+        run_stage(with_shortcuts(installation.scenario, releases), _test_release)
+        has_changes = installation.lifecycle.previous is not None and CHANGES.keys() & kinds
+        if trial.is_complete and has_changes:
+            upgrade = Upgrade(installation)
+            trial.warnings += upgrade.warnings()
+            scenario = with_shortcuts(upgrade.scenario, (upgrade.old.release, upgrade.new.release))
+            run_stage(scenario, partial(_test_upgrade, upgrade))
     return trial
 
 
@@ -175,85 +202,87 @@ def cut_off(activity: str, line: str) -> Notice:
     return Notice("cut-off", f"{activity} was cut off{place}")
 
 
-def _run_events(trial: Trial, seed: int, processes: int, progress: Progress) -> None:
-    installation, kinds = trial.installation, trial.kinds
-
-    def run(environment: RunEnvironment, version: Installation, events: list[Event]) -> bool:
-        """Run events in copies of a cluster; return whether all have ended."""
-        results: dict[int, _Observed | Death] = {}
-
-        def attempt(numbers: Sequence[int]) -> bool:
-            """Run some of the events; return False if the command has to end."""
-
-            def note_cut_off(index: int, place: Callable[[], str]) -> None:
-                event = events[numbers[index]]
-                trial.cut_off.append(cut_off(f"the run of {event.description}", place()))
-
-            runs = [partial(_observe, environment, version, events[number]) for number in numbers]
-            with closing(in_copies(runs, processes, note_cut_off)) as finished:
-                for index, result in finished:
-                    results[numbers[index]] = result
-                    if progress(f"{len(results)} of {len(events)} events"):
-                        return False
-            return True
-
-        with suppress(KeyboardInterrupt):
-            if attempt(range(len(events))):  # the machine may have lacked memory only for a moment
-                attempt([number for number in results if isinstance(results[number], Death)])
-        before = len(trial.runs)
-        for number, result in sorted(results.items()):
-            event = events[number]
-            if isinstance(result, Death):
-                text = f"the run of {event.description} is missing, because its process"
-                trial.lost.append(Notice("runs-lost", f"{text} {result.why}"))
-            else:
-                trial.runs.append((event, result.impacts))
-                trial.warnings += result.warnings
-                trial.names.update(result.names)
-                trial.failures += [(event.kind, failure) for failure in result.failures]
-        return len(trial.runs) - before == len(events)
-
-    releases = installation.release, upgraded(installation, ROLLOUT).release
-    scenario = with_shortcuts(installation.scenario, releases)
-    with _installed(installation, scenario, seed, progress) as environment:
-        if not environment.is_up:
-            trial.warnings += [
-                Notice("cluster-not-up", violation.text) for violation in environment.violations
-            ]
-            return
-        refused = _refused_objects(environment)
-        trial.failures += [(INSTALL, failure) for failure in _failures_in(environment)]
-        placement = _placement(environment, trial)
-        trial.names.update(_names_in(environment))
-        planned = events_for(installation, placement, refused)
-        events = [event for event in planned if event.kind in kinds and placement]
-        trial.is_complete = run(environment, installation, events)
-    if trial.is_complete and installation.lifecycle.previous is not None and CHANGES.keys() & kinds:
-        upgrade = Upgrade(installation)
-        trial.warnings += upgrade.warnings()
-        scenario = with_shortcuts(upgrade.scenario, (upgrade.old.release, upgrade.new.release))
-        with _installed(upgrade.old, scenario, seed, progress) as environment:
-            events = list(_changes(environment, upgrade, trial)) if environment.is_up else []
-            trial.is_complete = environment.is_up and run(environment, upgrade.new, events)
-
-
 @contextmanager
-def _installed(
-    installation: Installation, scenario: Scenario, seed: int, progress: Progress
-) -> Iterator[RunEnvironment]:
-    """Yield a cluster at time 0, even if not all workloads have come up."""
-    # The oracles check Kubernetes itself, which is not under test here.
-    options = Options(
-        oracles=(), each_second=lambda started: not started.is_up and progress("installing")
-    )
-    with prepare(scenario, seed, options) as environment:
-        environment.keeps_samples = False
-        environment.admin.helm_patience_s = installation.helm_timeout_s
-        environment.come_up()
-        if not environment.is_up:
-            environment.begin_unsettled()
-        environment.part(scenario, seed)  # once, and not in each copy
-        yield environment
+def _ended_by_interrupt(trial: Trial) -> Iterator[None]:
+    try:
+        yield
+    except KeyboardInterrupt as interrupt:  # also the time limit; the runs so far still count
+        trial.is_complete = False
+        trial.cut_off.append(cut_off("the installation", users_line(interrupt)))
+
+
+def _test_release(environment: RunEnvironment, trial: Trial, run: _Run) -> None:
+    installation = trial.installation
+    _install(environment, installation)
+    if not environment.is_up:
+        trial.warnings += [
+            Notice("cluster-not-up", violation.text) for violation in environment.violations
+        ]
+        return
+    refused = _refused_objects(environment)
+    trial.failures += [(INSTALL, failure) for failure in _failures_in(environment)]
+    placement = _placement(environment, trial)
+    trial.names.update(_names_in(environment))
+    planned = events_for(installation, placement, refused)
+    run(environment, installation, [e for e in planned if e.kind in trial.kinds and placement])
+
+
+def _test_upgrade(upgrade: Upgrade, environment: RunEnvironment, trial: Trial, run: _Run) -> None:
+    _install(environment, upgrade.old)
+    if environment.is_up:
+        run(environment, upgrade.new, list(_changes(environment, upgrade, trial)))
+
+
+def _install(environment: RunEnvironment, installation: Installation) -> None:
+    """Bring a cluster to time 0, even if not all workloads come up."""
+    environment.admin.helm_patience_s = installation.helm_timeout_s
+    environment.come_up()
+    if not environment.is_up:
+        environment.begin_unsettled()
+    environment.part(environment.scenario, environment.seed)  # once, and not in each copy
+
+
+def _run_events(
+    trial: Trial,
+    processes: int,
+    progress: Progress,
+    environment: RunEnvironment,
+    version: Installation,
+    events: list[Event],
+) -> None:
+    """Run events in copies of a cluster, and enter their results."""
+    results: dict[int, _Observed | Death] = {}
+
+    def attempt(numbers: Sequence[int]) -> bool:
+        """Run some of the events; return False if the command has to end."""
+
+        def note_cut_off(index: int, place: Callable[[], str]) -> None:
+            event = events[numbers[index]]
+            trial.cut_off.append(cut_off(f"the run of {event.description}", place()))
+
+        runs = [partial(_observe, environment, version, events[number]) for number in numbers]
+        with closing(in_copies(runs, processes, note_cut_off)) as finished:
+            for index, result in finished:
+                results[numbers[index]] = result
+                if progress(f"{len(results)} of {len(events)} events"):
+                    return False
+        return True
+
+    with suppress(KeyboardInterrupt):
+        if attempt(range(len(events))):  # the machine may have lacked memory only for a moment
+            attempt([number for number in results if isinstance(results[number], Death)])
+    before = len(trial.runs)
+    for number, result in sorted(results.items()):
+        event = events[number]
+        if isinstance(result, Death):
+            text = f"the run of {event.description} is missing, because its process"
+            trial.lost.append(Notice("runs-lost", f"{text} {result.why}"))
+        else:
+            trial.runs.append((event, result.impacts))
+            trial.warnings += result.warnings
+            trial.names.update(result.names)
+            trial.failures += [(event.kind, failure) for failure in result.failures]
+    trial.is_complete = len(trial.runs) - before == len(events)
 
 
 def _changes(environment: RunEnvironment, upgrade: Upgrade, trial: Trial) -> Iterator[Event]:

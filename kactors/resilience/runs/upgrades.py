@@ -1,13 +1,13 @@
 """The steps of Helm that upgrade an installed release, and roll it back."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from functools import cached_property
-from typing import cast
+from typing import Final, cast
 
 import attrs
 
-from kactors.api.meta import name_of
-from kactors.api.objects import Object, deep_copy, put
+from kactors.api.meta import name_of, namespace_of
+from kactors.api.objects import Object, deep_copy, field, put
 from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
 from kactors.evidence.notice import Notice
@@ -21,6 +21,7 @@ from kactors.resilience.inputs.release import (
     identity_of,
     template_of,
 )
+from kactors.resilience.inputs.rollouts import is_other_object
 from kactors.resilience.inputs.stand_ins import produced_in
 from kactors.resilience.runs.assumptions import Assumptions
 from kactors.resilience.runs.installation import WORKLOAD, Installation
@@ -38,6 +39,8 @@ from kactors.scenario.script.steps import Apply, Patch, Step
 from kactors.scenario.stand_ins import STAND_IN, is_stand_in
 
 Objects = dict[Identity, Object]
+#: Ends the name of a Deployment that a Rollout replaces, or the reverse: both run as Deployments.
+REPLACED: Final = "-replaced"
 
 
 def upgraded(installation: Installation, event: str) -> Installation:
@@ -103,7 +106,13 @@ class Upgrade:
     def _old_release(self) -> Release:
         heirs = {identity_of(obj): obj for obj in self.new.release.objects}
         previous = self.installation.lifecycle.previous or ()
+        replaced = {
+            identity_of(obj)[1:]
+            for obj in previous
+            if is_other_object(obj, heirs.get(identity_of(obj), obj))
+        }
         objects = [_adoptable(obj, heirs.get(identity_of(obj), obj)) for obj in previous]
+        objects = [_set_apart(obj, replaced) for obj in objects]
         return Release((*_adopted_volumes(objects, self.new.release), *objects))
 
     @cached_property
@@ -126,7 +135,7 @@ class Upgrade:
         for workload in old.workloads:
             hosts = {port.host for port in old.ports_of(workload)}
             heirs = [
-                names.get((workload.namespace, name_of(workload.manifest))),
+                names.get((workload.namespace, name_of(workload.manifest).removesuffix(REPLACED))),
                 *(w for port in new.ports if port.host in hosts for w in port.workloads),
             ]
             heir = next((w for w in heirs if w and identity_of(w.manifest) not in kept), None)
@@ -176,6 +185,17 @@ class Upgrade:
         if rollback:
             return [_helm(self.old, new, old, at_s, rollback=True)]
         return list(_steps(self.old, self.new, old, new, at_s))
+
+
+def _set_apart(obj: Object, replaced: Container[tuple[str, str]]) -> Object:
+    """Return an old object in which the replaced Deployments have names of their own."""
+    paths = {"Deployment": ("metadata",), "HorizontalPodAutoscaler": ("spec", "scaleTargetRef")}
+    path = paths.get(obj["kind"])
+    if path is None or (namespace_of(obj), name := field(obj, *path, "name")) not in replaced:
+        return obj
+    renamed: Object = deep_copy(obj)
+    put(renamed, name + REPLACED, *path, "name")
+    return renamed
 
 
 def _adoptable(obj: Object, heir: Object) -> Object:

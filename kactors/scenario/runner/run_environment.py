@@ -376,6 +376,11 @@ class RunEnvironment:
             self._come_up()
         self.begun_s, self.wall_s = self.world.time, perf_counter() - began
 
+    def apply_workload(self) -> None:
+        """Begin to create the workload; `come_up` does that unless it has been done."""
+        self._workload_applied = True
+        self.admin.apply(self.workload, patience_s=self.scenario.come_up_s)
+
     def _come_up(self) -> None:
         """Apply the workload when all nodes are ready, so that pods are distributed."""
         scenario = self.scenario
@@ -389,9 +394,8 @@ class RunEnvironment:
                 return
             if not self._workload_applied:
                 waiting = list(unready(view))
-                self._workload_applied = not waiting
-                if self._workload_applied:
-                    self.admin.apply(self.workload, patience_s=scenario.come_up_s)
+                if not waiting:
+                    self.apply_workload()
                 continue
             if self.admin.helm_failures and not self.admin.helm_patience_s:
                 waiting = [Awaited("workload", str(HelmFailed(self.admin.helm_failures)))]

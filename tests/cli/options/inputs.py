@@ -280,14 +280,13 @@ def use_stand_ins(patch):
 
     These would cost seconds for each option, and they have their own tests.
     """
-    in_copies = trial.in_copies
 
-    def run_events(functions, processes, *arguments):
+    def run_trial(*arguments, processes, **options):
         click.echo(f"workers: {processes}")
-        return in_copies(functions, processes, *arguments)
+        return trial.run_trial(*arguments, processes=processes, **options)
 
     patch.setattr("kactors.search.workers.run_series", _run_series)
-    patch.setattr(trial, "in_copies", run_events)
+    patch.setattr("kactors.resilience.check.run_trial", run_trial)
     patch.setattr(verify, "fingerprints", _fingerprints)
     patch.setattr("kactors.search.dask_workers.DaskWorkers.cores", lambda _workers: 1)
     patch.setattr("kactors.scenario.live.run.run_live", _run_live_scenario)

@@ -6,10 +6,11 @@ from typing import Final, NamedTuple
 
 import attrs
 
+from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.resilience.inputs.release import Identity, Release, Workload, identity_of
 from kactors.resilience.runs.installation import Installation
-from kactors.resilience.runs.upgrades import Upgrade
+from kactors.resilience.runs.upgrades import REPLACED, Upgrade
 from kactors.resilience.terms import Cause, Diagnosis, Severity
 
 #: In shorter words, another letter usually makes another word, as in ``cpu`` and ``gpu``.
@@ -51,8 +52,11 @@ class Change:
 
     @cached_property
     def _former_identities(self) -> dict[Identity, Identity]:
-        pairs = Upgrade(self.installation).pairs
-        return {identity_of(new.manifest): identity_of(old.manifest) for old, new in pairs}
+        return {
+            identity_of(new.manifest): identity_of(old.manifest)
+            for old, new in Upgrade(self.installation).pairs
+            if name_of(old.manifest) != name_of(new.manifest) + REPLACED
+        }
 
     def former_identity(self, obj: Object) -> Identity:
         """Return the identity that an object of the new release had; it may have been renamed."""

@@ -38,7 +38,7 @@ _CAUSES: Final = {
 }
 
 
-class _Reference(NamedTuple):
+class Reference(NamedTuple):
     """A place in which one object names another one.
 
     Attributes:
@@ -52,12 +52,19 @@ class _Reference(NamedTuple):
     is_optional: bool = False
 
 
-def _references_of(release: Release) -> Iterator[_Reference]:
+def cause_of(reference: Reference) -> Cause:
+    """Return the cause of the finding that a reference dangles."""
+    if reference.target[0] == "Service":
+        return Cause.BACKEND
+    return _CAUSES.get(reference.holder["kind"], Cause.MISSING_OBJECT)
+
+
+def _references_of(release: Release) -> Iterator[Reference]:
     for owner in (*release.workloads, *release.jobs):
         yield from _of_pods(owner)
     for backend in release.backends:
         if not backend.is_guess and backend.port != "use-annotation":
-            yield _Reference(backend.caller, ("Service", backend.namespace, backend.name))
+            yield Reference(backend.caller, ("Service", backend.namespace, backend.name))
     for obj in release.objects:
         namespace = namespace_of(obj)
         names = [
@@ -68,21 +75,21 @@ def _references_of(release: Release) -> Iterator[_Reference]:
         names += [(o["kind"], o["name"]) for o in values_at(obj, "spec.scaleTargetRef", "roleRef")]
         for kind, name in names:
             if name:
-                yield _Reference(obj, (kind, "" if kind in _CLUSTER_SCOPED else namespace, name))
+                yield Reference(obj, (kind, "" if kind in _CLUSTER_SCOPED else namespace, name))
         for account in accounts_in(obj):
-            yield _Reference(obj, ("ServiceAccount", *account))
+            yield Reference(obj, ("ServiceAccount", *account))
         if namespace and not is_stand_in(obj):
-            yield _Reference(obj, ("Namespace", "", namespace), is_need=True)
+            yield Reference(obj, ("Namespace", "", namespace), is_need=True)
 
 
-def _of_pods(owner: Workload) -> Iterator[_Reference]:
+def _of_pods(owner: Workload) -> Iterator[Reference]:
     holder, spec, namespace = owner.manifest, owner.spec, owner.namespace
     for need in needs_of(holder):
-        yield _Reference(holder, identity_of(need), tuple(keys_of(need)), is_need=True)
+        yield Reference(holder, identity_of(need), tuple(keys_of(need)), is_need=True)
     for kind, name, keys in references_in(spec, optional=True):
-        yield _Reference(holder, (kind, namespace, name), tuple(keys), is_optional=True)
+        yield Reference(holder, (kind, namespace, name), tuple(keys), is_optional=True)
     for name in filter(None, values_at(spec, "imagePullSecrets.name")):
-        yield _Reference(holder, ("Secret", namespace, name))
+        yield Reference(holder, ("Secret", namespace, name))
     # A subPath names a key, unless the volume gives the files other names.
     for volume in spec.get("volumes") or ():
         files = tuple(
@@ -93,21 +100,23 @@ def _of_pods(owner: Workload) -> Iterator[_Reference]:
         )
         if files and not any(values_at(volume, "projected", "configMap.items", "secret.items")):
             for kind, name, _ in references_in(volume):
-                yield _Reference(holder, (kind, namespace, name), files, is_need=True)
+                yield Reference(holder, (kind, namespace, name), files, is_need=True)
 
 
 @attrs.frozen(eq=False, slots=False)
-class _Side:
-    """One of the two releases, with its references."""
+class Side:
+    """One of the releases of a change, with its references."""
 
     release: Release
 
     @cached_property
-    def references(self) -> list[_Reference]:
+    def references(self) -> list[Reference]:
+        """All places in which it names an object."""
         return list(_references_of(self.release))
 
     @cached_property
     def own(self) -> dict[Identity, Object]:
+        """The objects in its manifests."""
         objects = (*self.release.left_out, *self.release.objects)
         return {identity_of(obj): obj for obj in objects if not is_stand_in(obj)}
 
@@ -130,7 +139,7 @@ class _Side:
     @cached_property
     def outside(self) -> set[Identity]:
         """The objects that are named, and that something else has to provide."""
-        return {target for target in self.used if not self._provides(target)}
+        return {target for target in self.used if not self.provides(target)}
 
     @cached_property
     def _stateful_sets(self) -> list[Object]:
@@ -140,7 +149,7 @@ class _Side:
     def _creators_settings(self) -> str:
         return settings_of_creators(self.release)
 
-    def _provides(self, target: Identity) -> bool:
+    def provides(self, target: Identity) -> bool:
         """Return whether an object is in the release or in every cluster, or is made for it."""
         release, (kind, namespace, name) = self.release, target
         claim = stand_in(kind, name, namespace)
@@ -156,7 +165,7 @@ class _Side:
 
 def assumed_objects(change: Change) -> Iterator[NewAssumption]:
     """Yield the objects and keys that the new release lacks, and that the old one did not."""
-    old, new = _Side(change.old), _Side(change.new)
+    old, new = Side(change.old), Side(change.new)
     of_cluster = set(map(identity_of, change.installation.cluster.objects))
     for reference in new.references:
         target = reference.target
@@ -168,7 +177,7 @@ def assumed_objects(change: Change) -> Iterator[NewAssumption]:
 
 
 def _of_object(
-    change: Change, old: _Side, new: _Side, reference: _Reference
+    change: Change, old: Side, new: Side, reference: Reference
 ) -> Iterator[NewAssumption]:
     holder, target = reference.holder, reference.target
     kind, _, name = target
@@ -194,14 +203,13 @@ def _of_object(
             yield NewAssumption(f"{kind} {name} exists, although the release lacks it")
         return
     yield change.mistake(
-        Cause.BACKEND if kind == "Service" else _CAUSES.get(holder["kind"], Cause.MISSING_OBJECT),
-        holder, f"{title_of(holder)} now refers to {kind} {name}, {why}",
+        cause_of(reference), holder, f"{title_of(holder)} now refers to {kind} {name}, {why}",
         effect="no pod starts" if reference.is_need else "the reference leads nowhere",
         remedy=remedy, detail=f"{kind}/{name}",
     )  # fmt: skip
 
 
-def _meant_object(change: Change, old: _Side, new: _Side, reference: _Reference) -> Identity | None:
+def _meant_object(change: Change, old: Side, new: Side, reference: Reference) -> Identity | None:
     """Return the object that a dangling reference is meant for; None if it may lead outside."""
     kind, namespace, name = reference.target
     before = old.targets[change.former_identity(reference.holder)]
@@ -223,9 +231,7 @@ def _meant_object(change: Change, old: _Side, new: _Side, reference: _Reference)
     return None
 
 
-def _of_keys(
-    change: Change, old: _Side, new: _Side, reference: _Reference
-) -> Iterator[NewAssumption]:
+def _of_keys(change: Change, old: Side, new: Side, reference: Reference) -> Iterator[NewAssumption]:
     holder, target = reference.holder, reference.target
     kind, _, name = target
     is_own, used = target in new.own, old.used.get(target, set())
