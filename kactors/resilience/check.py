@@ -1,7 +1,7 @@
 """The check of a release from its objects to its result."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing
 from typing import Final
 
 import attrs
@@ -29,7 +29,7 @@ from kactors.resilience.inputs.reading import UNREAD
 from kactors.resilience.inputs.release import Release, template_of
 from kactors.resilience.inputs.resource_table import Table
 from kactors.resilience.inputs.sync_rules import deployer_of
-from kactors.resilience.report.masking import learn, mask_finding, mask_trial
+from kactors.resilience.report.masking import learn, mask_finding, mask_trial, masked_errors
 from kactors.resilience.report.result import Result
 from kactors.resilience.runs.assumptions import Assumptions
 from kactors.resilience.runs.boots import Boots
@@ -114,14 +114,14 @@ class Check:
         """
         objects = list(objects)
         redactor = self._redactor(objects)
-        with _masked_errors(redactor), closing(Boots()) as boots:
+        with masked_errors(redactor), closing(Boots()) as boots:
             check, intake = self._with_deployer(objects)._prepared(objects)
             return check._run(intake, redactor, boots, progress, on_table)
 
     def release_of(self, objects: Sequence[Object]) -> Release:
         """Return the release that `run` would check; it raises the same errors about objects."""
         check = self._with_deployer(objects)
-        with _masked_errors(self._redactor(objects)):
+        with masked_errors(self._redactor(objects)):
             return check._prepared(objects)[1].release
 
     def _redactor(self, objects: Sequence[Object]) -> Redactor:
@@ -346,15 +346,6 @@ class Check:
             )
         if self.images:
             yield from _unused_images(installation)
-
-
-@contextmanager
-def _masked_errors(redactor: Redactor) -> Iterator[None]:
-    try:
-        yield
-    except InvalidScenario as problem:  # it may quote a value that another object keeps secret
-        problem.args = (redactor.mask(str(problem)),)
-        raise
 
 
 def _worst_first(findings: Iterable[Finding]) -> tuple[Finding, ...]:

@@ -728,6 +728,10 @@ def service(name="db", port=5432, **metadata):
     return heading | {"spec": {"ports": [{"port": port}]}}
 
 
+def with_ports(*numbers):
+    return service() | {"spec": {"ports": [{"name": f"p{n}", "port": n} for n in numbers]}}
+
+
 def commit_cluster(**applications):
     files = {f"{name}/all.yaml": objects for name, objects in applications.items()}
     deployers = [flux_kustomization(name, name) for name in applications]
@@ -736,6 +740,15 @@ def commit_cluster(**applications):
 
 OTHER = resource("ConfigMap", "other", data={"b": "1"})
 KEPT = {"annotations": {"kustomize.toolkit.fluxcd.io/prune": "disabled"}}
+ALIAS = service() | {"spec": {"type": "ExternalName", "externalName": "db.invalid"}}
+ACCOUNT = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "bot"}}
+BINDING = {
+    "apiVersion": "rbac.authorization.k8s.io/v1",
+    "kind": "RoleBinding",
+    "metadata": {"name": "view"},
+    "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"},
+    "subjects": [{"kind": "ServiceAccount", "name": "bot", "namespace": "default"}],
+}
 
 
 @pytest.mark.parametrize(("name", "status"), [("wbe", 1), ("shop", 0)])
@@ -756,8 +769,11 @@ def test_a_misspelt_reference_fails_in_an_application_without_workloads(name, st
         (ingress("db", 5432), service(), service("sql"), "Ingress in needs Service db,"),
         (ingress("db", 5432), service(), service(port=1), "the port 5432 of Service db"),
         (calling("db.data:5432"), service(namespace="data"), OTHER, "web needs Service db,"),
+        (calling("https://db/"), with_ports(80, 443), with_ports(80), "the port 443 of"),
+        (calling("db:81 db:82"), with_ports(81, 82), with_ports(81), "the port 82 of"),
+        (BINDING, ACCOUNT, OTHER, "RoleBinding view needs ServiceAccount bot,"),
     ],
-    ids=["object", "key", "backend", "port", "address"],
+    ids=["object", "key", "backend", "port", "address", "scheme", "second port", "subject"],
 )
 def test_an_application_fails_if_a_change_takes_what_it_needs_from_another(user, old, new, text):
     commit_cluster(user=user, infra=old)
@@ -777,8 +793,11 @@ def test_an_application_fails_if_a_change_takes_what_it_needs_from_another(user,
         ([*using_settings(), SETTINGS], SETTINGS, {}),
         (using_settings(), SETTINGS | {"metadata": {"name": "settings", **KEPT}}, {}),
         (calling("db:5432"), service(namespace="data"), {}),
+        (calling("db:5432"), service(), {"infra/all.yaml": ALIAS}),
+        (calling("http://db/"), with_ports(80, 443), {"infra/all.yaml": with_ports(80)}),
+        (calling("host=db 81 82"), with_ports(81, 82), {"infra/all.yaml": with_ports(81)}),
     ],
-    ids=["optional", "moved", "own", "not pruned", "other namespace"],
+    ids=["optional", "moved", "own", "not pruned", "other namespace", "alias", "scheme", "port"],
 )
 def test_an_application_that_still_has_what_it_needs_stays_unchanged(user, old, files):
     commit_cluster(user=user, infra=old, third=resource("ConfigMap", "third"))
@@ -791,6 +810,42 @@ def test_the_removal_of_an_application_fails_those_that_need_its_objects():
     commit_cluster(user=ingress("db", 5432), infra=service())
     write({"cluster/all.yaml": flux_kustomization("user", "user")})
     assert changes() == (1, {"user@cluster": "without workloads", "infra@cluster": "removed"})
+
+
+def test_a_binding_loses_nothing_with_the_application_whose_account_it_names():
+    commit_cluster(user=BINDING, infra=ACCOUNT)
+    write({"cluster/all.yaml": flux_kustomization("user", "user")})
+    assert changes() == (0, {"infra@cluster": "removed"})
+
+
+@pytest.mark.parametrize(("name", "status"), [("in-cluster", 1), ("other", 0)])
+def test_the_own_cluster_of_argo_cd_has_an_address_and_a_name(name, status):
+    user, infra = (application(path, path=path) for path in ("user", "infra"))
+    user["spec"]["destination"]["server"] = "https://kubernetes.default.svc"
+    infra["spec"]["destination"]["name"] = name
+    commit({"argo/a.yaml": [user, infra], "user/a.yaml": ingress("db"), "infra/a.yaml": service()})
+    write({"infra/a.yaml": OTHER})
+    assert changes()[0] == status
+
+
+def test_the_old_findings_of_a_dependent_outside_of_the_folder_are_known():
+    web = Web()
+    web.container["envFrom"] = [{"configMapRef": {"name": "settings"}}]
+    del web.container["readinessProbe"]
+    commit_cluster(user=web.objects, infra=SETTINGS)
+    write({"infra/all.yaml": OTHER})
+    entry = survey("--from=HEAD", root="infra")[1]["user@cluster"]
+    assert [f["known"] for f in entry["result"]["findings"]].count(False) == 1
+    assert entry["reason"] is None
+
+
+def test_the_error_of_a_possible_dependent_shows_no_secret():
+    web = Web()
+    web.container |= {"imagePullPolicy": "hunter2hunter2", "args": ["settings"]}
+    login = resource("Secret", "login", stringData={"password": "hunter2hunter2"})
+    commit_cluster(user=[*web.objects, login], infra=SETTINGS)
+    write({"infra/all.yaml": OTHER})
+    assert 'value: "<redacted' in survey("--from=HEAD")[1]["user@cluster"]["reason"]
 
 
 def test_the_objects_of_another_cluster_are_nothing_to_an_application():

@@ -54,7 +54,8 @@ def has_address(settings: str, service: Object, port: int) -> bool:
     name, namespace = re.escape(name_of(service)), re.escape(namespace_of(service))
     host = rf"(?<![\w-]){name}(\.{namespace}(\.svc[a-z.]*)?)?"
     is_implied = port in {80, 443} or len(service["spec"]["ports"]) == 1
-    alone = rf"""(://|(?i:host|hostname|addr|address)"?[=:] ?["']?){host}(?![\w.:-])"""
+    scheme = {80: "(?<!https)", 443: "(?<!http)"}.get(port, "")
+    alone = rf"""({scheme}://|(?i:host|hostname|addr|address)"?[=:] ?["']?){host}(?![\w.:-])"""
     return bool(
         re.search(rf"{host}:{port}\b", settings)
         or ((is_implied or has_port(settings, port)) and re.search(alone, settings))

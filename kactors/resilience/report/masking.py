@@ -6,7 +6,8 @@ need their values in order to be applied, so reports get them from `Result.shown
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from typing import Any, Final
 
 import attrs
@@ -16,6 +17,7 @@ from kactors.api.redaction import Redactor
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.runs.impact import Impact
 from kactors.resilience.runs.trial import Trial
+from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of
 
 #: Variables often repeat these fields, and most fixes would be useless without them.
@@ -37,6 +39,16 @@ def learn(redactor: Redactor, objects: Iterable[Object]) -> None:
                     name = header.get("name") if isinstance(header, dict) else path[-1]
                     if not _PUBLIC_HEADER.fullmatch(str(name)):
                         redactor.add({"env": [header]})
+
+
+@contextmanager
+def masked_errors(redactor: Redactor) -> Iterator[None]:
+    """Mask the errors about objects in the context."""
+    try:
+        yield
+    except InvalidScenario as problem:  # it may quote a value that another object keeps secret
+        problem.args = (redactor.mask(str(problem)),)
+        raise
 
 
 def mask_trial(redactor: Redactor, trial: Trial) -> None:

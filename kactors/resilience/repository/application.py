@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import attrs
 
@@ -22,6 +22,9 @@ from kactors.resilience.inputs.reading import Reading
 from kactors.resilience.repository.shares import Key, key_of
 from kactors.scenario.manifest_files import Origin, read_source
 from kactors.scenario.manifest_rendering import ChartOptions, is_chart
+
+#: The address and the name of the cluster in which Argo CD runs.
+_OWN_CLUSTER: Final = ("https://kubernetes.default.svc", "in-cluster")
 
 
 @attrs.frozen
@@ -115,10 +118,10 @@ class Application:
         """What it has in common with all applications of its cluster; None if that is unknown."""
         if not (self.is_deployed and isinstance(self.source, Deployed)):
             return None
-        of_argo_cd = field(self.source.manifest.obj, "spec", "destination")
-        of_flux = field(self.source.manifest.obj, "spec", "kubeConfig")
-        server = [field(of_argo_cd or {}, key) for key in ("server", "name")]
-        return self.lineage[0], self.cluster and self.cluster.entry, str((server, of_flux))
+        paths = ("destination", "server"), ("destination", "name"), ("kubeConfig",)
+        given = (field(self.source.manifest.obj, "spec", *path) for path in paths)
+        remote = [server for server in given if server and server not in _OWN_CLUSTER]
+        return self.lineage[0], self.cluster and self.cluster.entry, str(remote)
 
     def is_below(self, folder: Path) -> bool:
         """Return whether it belongs to the check of a folder."""

@@ -6,6 +6,7 @@ from typing import Any
 
 import attrs
 
+from kactors.api.redaction import Redactor
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.errors import KactorsError
 from kactors.plain_text import listed
@@ -16,6 +17,7 @@ from kactors.resilience.inputs.program_settings import has_name
 from kactors.resilience.inputs.reading import Reading
 from kactors.resilience.inputs.release import Release
 from kactors.resilience.inputs.resource_table import read_table
+from kactors.resilience.report.masking import learn, masked_errors
 from kactors.resilience.report.places import text_of
 from kactors.resilience.repository.application import Application
 from kactors.resilience.terms import Diagnosis
@@ -47,14 +49,17 @@ class Dependents:
                 side[one] = self._release_of(reading)
 
     def _release_of(self, reading: Reading) -> Release:
-        return take_in(
-            reading.source.objects,
-            namespace=reading.namespace or "default",
-            minor=minor_of(self._options["kubernetes"] or DEFAULT_RELEASE),
-            is_chart=True,
-            deployer=reading.options.deployer,
-            table=read_table(self._options["custom_resources"]),
-        ).release
+        redactor = Redactor()
+        learn(redactor, reading.source.objects)
+        with masked_errors(redactor):
+            return take_in(
+                reading.source.objects,
+                namespace=reading.namespace or "default",
+                minor=minor_of(self._options["kubernetes"] or DEFAULT_RELEASE),
+                is_chart=True,
+                deployer=reading.options.deployer,
+                table=read_table(self._options["custom_resources"]),
+            ).release
 
     def find(
         self,
@@ -78,21 +83,21 @@ class Dependents:
         self, peers: Sequence[Application], destination: object, progress: Callable[[str], None]
     ) -> Iterator[tuple[Application, list[Diagnosis] | str]]:
         before = {old.name: r for old, r in self._olds.items() if old.destination == destination}
-        after = {one: self._news[one] for one in peers if one in self._news}
-        names = sorted({offer.target[2] for offer in withdrawn_offers(before, [*after.values()])})
+        after = {one.name: self._news[one] for one in peers if one in self._news}
+        names = sorted({offer.target[2] for offer in withdrawn_offers(before, after)})
         # Rendering all others would download every chart of the repository.
-        for one in (one for one in peers if names and one not in after):
+        for one in (one for one in peers if names and one.name not in after):
             text = "\n".join(map(text_of, one.paths))
             if mentioned := [name for name in names if has_name(text, name)]:
                 progress(f"looking for the references of {one.name}")
                 try:
                     with scratch_folders() as scratch:
-                        after[one] = self._release_of(one.read(self._options, scratch))
+                        after[one.name] = self._release_of(one.read(self._options, scratch))
                 except KactorsError as problem:
                     reason = f"it may need {listed(mentioned)}, which the change takes from another"
                     yield one, f"{reason} application, and it cannot be read: {problem}"
-        withdrawn = withdrawn_offers(before, [*after.values()])
-        for one, release in after.items():
+        withdrawn = withdrawn_offers(before, after)
+        for one in (one for one in peers if one.name in after):
             of_others = {o: p for o, p in withdrawn.items() if p.application != one.name}
-            if diagnoses := dangling_references(release, of_others):
+            if diagnoses := dangling_references(after[one.name], of_others):
                 yield one, diagnoses

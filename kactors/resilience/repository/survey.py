@@ -116,7 +116,7 @@ class Survey:
             self._top = tree.top
             with tree.entered():
                 news = every = self._discover(tree, scratch)
-                olds = self._discover(old_tree, scratch) if old_tree else []
+                olds = every_old = self._discover(old_tree, scratch) if old_tree else []
                 # One that moves into the folder or out of it is neither new nor removed.
                 names = {one.name for one in (*news, *olds) if one.is_below(below)}
                 news, olds = ([one for one in side if one.name in names] for side in (news, olds))
@@ -129,7 +129,7 @@ class Survey:
                 self._doubt_removals(news, pairs)
                 if old_tree:
                     self._read_removed(old_tree)
-                    self._settle_dependents(every, pairs, old_tree)
+                    self._settle_dependents(every, every_old, pairs, old_tree)
                 else:
                     self._warnings += self._missing_from_baseline(every)
         self._warnings += self._unused()
@@ -216,7 +216,11 @@ class Survey:
             yield Notice("application-removed", text, application=name)
 
     def _settle_dependents(
-        self, every: Sequence[Application], pairs: Mapping[Application, Application], old_tree: Tree
+        self,
+        every: Sequence[Application],
+        every_old: Sequence[Application],
+        pairs: Mapping[Application, Application],
+        old_tree: Tree,
     ) -> None:
         """Check the applications that need what the change takes from others."""
         changed = [new for new, e in self._entries.items() if e.status is not Status.UNCHANGED]
@@ -226,7 +230,9 @@ class Survey:
             entry = Entry(new.name, new.origin, Status.NOT_CHECKED, reason, former=former)
             self._entries[new] = entry
             if not isinstance(found, str):
-                self._settle(new, pairs.get(new), old_tree, "a dependent", tuple(found))
+                # Only those in the given folder have been paired.
+                old = pairs.get(new) or next((o for o in every_old if o.name == new.name), None)
+                self._settle(new, old, old_tree, "a dependent", tuple(found))
 
     def _doubt_removals(self, news: Sequence[Application], paired: Container[Application]) -> None:
         """Take back the removals below a parent that was not checked, which may still have them."""

@@ -1,10 +1,13 @@
 """The references of one application to what a change takes from another one in its cluster."""
 
-from collections.abc import Iterator, Mapping, Sequence
+import re
+from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
+from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.resilience.diagnosis.changes.objects import Side, cause_of
+from kactors.resilience.diagnosis.changes.selections import called_ports, is_proxied
 from kactors.resilience.inputs.custom_resources import ANY, title_of
 from kactors.resilience.inputs.program_settings import has_address
 from kactors.resilience.inputs.release import Identity, Release
@@ -27,10 +30,17 @@ class Offer(NamedTuple):
 
 
 class Provider(NamedTuple):
-    """The application that had an offer, with the manifest; that is empty for an operator's."""
+    """The application that had an offer.
+
+    Attributes:
+        manifest: the old version of the object; empty for an operator's.
+        heir: its new version; empty if there is none.
+    """
 
     application: str
+    is_removed: bool
     manifest: Object
+    heir: Object
 
 
 def _offers_of(release: Release) -> dict[Offer, Object]:
@@ -51,18 +61,18 @@ def _offers_of(release: Release) -> dict[Offer, Object]:
 
 
 def withdrawn_offers(
-    before: Mapping[str, Release], after: Sequence[Release]
+    before: Mapping[str, Release], after: Mapping[str, Release]
 ) -> dict[Offer, Provider]:
-    """Return the offers of some old releases, which are given by name, that no new one has."""
-    kept = {offer for release in after for offer in _offers_of(release)}
+    """Return the offers of some old releases that no new one has; both are given by name."""
+    kept = {offer: obj for release in after.values() for offer, obj in _offers_of(release).items()}
     return {
-        offer: Provider(name, obj)
+        offer: Provider(name, name not in after, obj, kept.get(Offer(offer.target), {}))
         for name, release in before.items()
         for offer, obj in _offers_of(release).items()
         if offer not in kept
         # An object stays as it is if it is exempt from pruning.
         if Offer(offer.target) in kept or not (obj and is_kept(obj))
-        if not any(other.custom.may_create(*offer.target) for other in after)
+        if not any(other.custom.may_create(*offer.target) for other in after.values())
     }
 
 
@@ -90,8 +100,12 @@ def dangling_references(release: Release, withdrawn: Mapping[Offer, Provider]) -
 
 def _uses(side: Side, withdrawn: Mapping[Offer, Provider]) -> Iterator[tuple[Object, Offer, Cause]]:
     release = side.release
+    # The pods that a binding is for have gone with their application.
+    removed = (offer.target for offer, provider in withdrawn.items() if provider.is_removed)
+    idle = {target for target in removed if target[0] == "ServiceAccount"}
     for reference in side.references:
-        for key in () if reference.is_optional else ("", *reference.keys):
+        is_harmless = reference.is_optional or (reference.target in idle and not reference.is_need)
+        for key in () if is_harmless else ("", *reference.keys):
             yield reference.holder, Offer(reference.target, key), cause_of(reference)
     for backend in release.backends:
         if not (backend.is_guess or backend.by_target):
@@ -99,9 +113,19 @@ def _uses(side: Side, withdrawn: Mapping[Offer, Provider]) -> Iterator[tuple[Obj
             yield backend.caller, Offer(target, backend.port), Cause.BACKEND
     for owner in (*release.workloads, *release.jobs):
         settings = release.settings_of(owner)
-        for offer, (_, service) in withdrawn.items():
+        for offer, provider in withdrawn.items():
             kind, namespace, name = offer.target
             is_near = namespace == owner.namespace or f"{name}.{namespace}" in settings
             is_port = kind == "Service" and offer.part.isdecimal()
-            if is_near and is_port and has_address(settings, service, int(offer.part)):
+            if is_near and is_port and _misses_port(settings, provider, int(offer.part)):
                 yield owner.manifest, offer, Cause.ADDRESS
+
+
+def _misses_port(settings: str, provider: Provider, port: int) -> bool:
+    """Return whether settings mean a port of a Service that can no longer be reached."""
+    service, heir = provider.manifest, provider.heir
+    if not has_address(settings, service, port) or (heir and not is_proxied(heir)):
+        return False
+    # A host alone may be meant for one of the ports that remain.
+    is_spelt_out = re.search(rf"{name_of(service)}(\.[\w.-]+)?:{port}\b", settings)
+    return bool(is_spelt_out or not (heir and called_ports(settings, heir)))

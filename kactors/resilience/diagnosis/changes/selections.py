@@ -123,14 +123,14 @@ def lost_addresses(change: Change) -> Iterator[NewAssumption]:
         new_names = sorted({*_NAME.findall(after)} - {*_NAME.findall(before)})
         for service in change.old.of_kind("Service", caller.namespace):
             name, heir = name_of(service), services.get(identity_of(service))
-            called = _called_ports(before, service)
+            called = called_ports(before, service)
             if not called or change.new.custom.may_create(*identity_of(service)):
                 continue
-            if heir and (not _is_proxied(heir) or _called_ports(after, heir)):
+            if heir and (not is_proxied(heir) or called_ports(after, heir)):
                 continue
             typos = [other for other in new_names if is_typo(other, name)]
             typos = [t for t in typos if ("Service", caller.namespace, t) not in services]
-            if _called_ports(after, service):
+            if called_ports(after, service):
                 why = f"still name it, but {'that port' if heir else 'it'} is gone"
             elif heir and (port := re.search(rf"(?<![\w.-]){name}(\.[\w.-]+)?:(\d+)\b", after)):
                 why = f"now name its port {port[2]}, which it lacks"
@@ -147,11 +147,14 @@ def lost_addresses(change: Change) -> Iterator[NewAssumption]:
             )  # fmt: skip
 
 
-def _is_proxied(service: Object) -> bool:
+def is_proxied(service: Object) -> bool:
     """Return whether clients can reach only the ports that a Service lists."""
-    return bool(service["spec"].get("clusterIP", "") != "None" and service["spec"].get("ports"))
+    spec = service["spec"]
+    has_cluster_ip = spec.get("clusterIP") != "None" and spec.get("type") != "ExternalName"
+    return bool(has_cluster_ip and spec.get("ports"))
 
 
-def _called_ports(settings: str, service: Object) -> list[int]:
+def called_ports(settings: str, service: Object) -> list[int]:
+    """Return the ports of a Service that settings may mean."""
     numbers = [port["port"] for port in service["spec"].get("ports") or ()]
     return [number for number in numbers if has_address(settings, service, number)]
