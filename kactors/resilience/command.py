@@ -29,6 +29,7 @@ from kactors.resilience.inputs.lifecycle import (
     read_lifecycle,
 )
 from kactors.resilience.inputs.reading import Reading, read_release, unrendered, with_notes
+from kactors.resilience.inputs.release import Identity
 from kactors.resilience.inputs.resource_table import read_table
 from kactors.resilience.patches import MARK
 from kactors.resilience.report import page, text
@@ -71,12 +72,14 @@ class Earlier(NamedTuple):
         baseline: the result of the old release; ``--baseline`` wins over it.
         warnings: why there is no old release.
         diagnoses: the references to what the change takes from other applications.
+        of_peers: see `Lifecycle`.
     """
 
     source: Source | None = None
     baseline: Baseline | None = None
     warnings: tuple[Notice, ...] = ()
     diagnoses: tuple[Diagnosis, ...] = ()
+    of_peers: frozenset[Identity] = frozenset()
 
 
 @contextmanager
@@ -155,8 +158,8 @@ def check_of(path: Path, new: Reading, earlier: Earlier, options: Mapping[str, A
             ApplicationValueSearch(*parts, in_repository=locate) if locate else ValueSearch(*parts)
         )
         lifecycle = read_lifecycle(source.chart, new.options, source, old)
-    lost = [*lost_references(source, old), *earlier.diagnoses]
-    lifecycle = attrs.evolve(lifecycle, diagnoses=[*lost, *lifecycle.diagnoses])
+    diagnoses = [*lost_references(source, old), *earlier.diagnoses, *lifecycle.diagnoses]
+    lifecycle = attrs.evolve(lifecycle, diagnoses=diagnoses, of_peers=earlier.of_peers)
     options = {**options, "namespace": new.namespace}
     if old is None:  # in a revision that lacks it, a release can only be upgraded to itself
         events = (ROLLOUT if event in CHANGES else event for event in options["events"])

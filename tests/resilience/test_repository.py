@@ -717,6 +717,14 @@ def using_settings(**reference):
     return web.objects
 
 
+def mounting():
+    web = Web()
+    web.mount("ReadWriteMany")
+    web.pod["volumes"][0]["persistentVolumeClaim"]["claimName"] = "data"
+    web.spec |= {"replicas": 1, "strategy": {"type": "Recreate"}}
+    return web.objects[:-1]
+
+
 def calling(address):
     web = Web()
     web.container["env"] = [{"name": "URL", "value": address}]
@@ -870,3 +878,22 @@ def test_an_application_that_only_the_baseline_has_is_pointed_out():
     Path("../main.json").write_text(json.dumps(survey()[2]))
     git("rm", "-rq", "web")
     assert ids_of(survey("--baseline=../main.json")[2]) == ["application-removed:web"]
+
+
+@pytest.mark.parametrize(
+    ("user", "moved", "status"),
+    [(using_settings(), SETTINGS, 0), (ingress("db", 5432), service(), 0), (mounting(), CLAIM, 1)],
+    ids=["ConfigMap", "Service", "PVC"],
+)
+def test_an_application_may_hand_an_object_without_data_to_another(user, moved, status):
+    user = user if isinstance(user, list) else [user]
+    commit_cluster(app=[*user, moved], infra=OTHER)
+    write({"app/all.yaml": user, "infra/all.yaml": [OTHER, moved]})
+    assert changes("--event=helm-upgrade")[0] == status
+
+
+@pytest.mark.parametrize(("name", "status"), [("front-end", 0), ("frontend", 1)])
+def test_a_name_that_another_application_gets_in_the_same_change_is_no_typo(name, status):
+    commit_cluster(app=ingress("frontend", 5432), infra=service("frontend"))
+    write({"app/all.yaml": ingress("front-end", 5432), "infra/all.yaml": [service(name), OTHER]})
+    assert changes()[0] == status

@@ -22,7 +22,7 @@ from kactors.resilience.inputs.prerequisites import (
     undefined_kinds,
     unknown_kinds,
 )
-from kactors.resilience.inputs.release import identity_of
+from kactors.resilience.inputs.release import Identity, identity_of
 from kactors.resilience.inputs.rollouts import is_rollout
 from kactors.resilience.terms import INSTALL, Cause, Diagnosis, Refusal, Severity
 from kactors.scenario.charts.rendering import excuse_for, reason_of
@@ -48,6 +48,7 @@ ROLLOUT: Final = "rollout"
 UPGRADE: Final = "helm-upgrade"
 ROLLBACK: Final = "helm-rollback"
 _ABSENT: Final = object()
+_WITH_DATA: Final = ("Namespace", "PersistentVolumeClaim")
 
 
 @attrs.frozen(eq=False, kw_only=True)
@@ -59,6 +60,7 @@ class Lifecycle:
         upgrades: the objects that the chart renders for an upgrade, by its event.
         previous: the objects of the old release; None if there is none.
         previous_given: those objects without their defaults.
+        of_peers: the objects that other applications of the cluster have after the same change.
         diagnoses: those with CRDs, Namespaces and Flux's references, which no simulation shows.
         warnings: the limits of the renderings for upgrades.
     """
@@ -69,6 +71,7 @@ class Lifecycle:
     upgrades: Mapping[str, Sequence[Object]] = attrs.field(factory=dict)
     previous: Sequence[Object] | None = None
     previous_given: Sequence[Object] = ()
+    of_peers: frozenset[Identity] = frozenset()
     refusals: Sequence[Refusal] = ()
     diagnoses: Sequence[Diagnosis] = ()
     warnings: Sequence[Notice] = ()
@@ -81,6 +84,8 @@ class Lifecycle:
         """
         try:
             old = None if self.previous is None else take(self.previous)
+            if old and (moved := self._handed_over(old, intake)):
+                old = take([obj for obj in old.given if identity_of(obj) not in moved])
         except InvalidScenario as problem:
             raise InvalidScenario(f"--from: {problem}") from None
         upgrades, refusals = {}, [*self.refusals, *intake.refusals]
@@ -113,6 +118,11 @@ class Lifecycle:
             previous=old.release.objects if old else None, previous_given=old.given if old else (),
             diagnoses=[*self.diagnoses, *(_new_unknown_fields(old, intake) if old else ())],
         )  # fmt: skip
+
+    def _handed_over(self, old: Intake, new: Intake) -> set[Identity]:
+        """Return the objects that move to a peer; one with data may be pruned on the way."""
+        gone = {*map(identity_of, old.given)} - {*map(identity_of, new.given)}
+        return {key for key in gone & self.of_peers if key[0] not in _WITH_DATA}
 
     def upgraded(self, objects: Sequence[Object], event: str) -> tuple[Object, ...]:
         """Return the release's objects, which may have been patched, as an upgrade has them."""

@@ -11,11 +11,15 @@ from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.errors import KactorsError
 from kactors.plain_text import listed
 from kactors.resilience.command import scratch_folders
-from kactors.resilience.diagnosis.changes.neighbours import dangling_references, withdrawn_offers
+from kactors.resilience.diagnosis.changes.neighbours import (
+    dangling_references,
+    offered_objects,
+    withdrawn_offers,
+)
 from kactors.resilience.inputs.intake import take_in
 from kactors.resilience.inputs.program_settings import has_name
 from kactors.resilience.inputs.reading import Reading
-from kactors.resilience.inputs.release import Release
+from kactors.resilience.inputs.release import Identity, Release
 from kactors.resilience.inputs.resource_table import read_table
 from kactors.resilience.report.masking import learn, masked_errors
 from kactors.resilience.report.places import text_of
@@ -42,6 +46,15 @@ class Dependents:
     def add_new(self, application: Application, reading: Reading) -> None:
         """Note the new version of an application that has changed or is added."""
         self._add(self._news, application, reading)
+
+    def objects_beside(self, application: Application) -> frozenset[Identity]:
+        """Return the objects that the other new versions in an application's cluster offer."""
+        return frozenset(
+            identity
+            for one, release in self._news.items()
+            if one is not application and one.destination == application.destination
+            for identity in offered_objects(release)
+        )
 
     def _add(self, side: dict[Application, Release], one: Application, reading: Reading) -> None:
         if one.destination:

@@ -70,6 +70,7 @@ class Survey:
     #: The settings and the values of ``--accept`` that have had an effect.
     _used: set[tuple[str, str]] = attrs.field(factory=set, init=False)
     _top: Path = attrs.field(factory=Path, init=False)
+    _readings: dict[Application, Reading | KactorsError] = attrs.field(factory=dict, init=False)
     _dependents: Dependents = attrs.field(init=False)
     _is_done: bool = attrs.field(default=False, init=False)
 
@@ -124,6 +125,8 @@ class Survey:
                     self._entries[new] = Entry(new.name, new.origin, Status.NOT_CHECKED, _CUT_OFF)
                 pairs = self._compare_inputs(news, olds, tree, old_tree) if old_tree else {}
                 waiting = [new for new, entry in self._entries.items() if entry.reason == _CUT_OFF]
+                if old_tree:
+                    self._read_ahead(waiting, scratch)
                 for number, new in enumerate(waiting, 1):
                     self._settle(new, pairs.get(new), old_tree, f"{number} of {len(waiting)}")
                 self._doubt_removals(news, pairs)
@@ -194,6 +197,17 @@ class Survey:
             if is_gone and not comparison.is_taken_up(old, news, tree):
                 self._enter_removal(old)
         return pairs
+
+    def _read_ahead(self, changed: Sequence[Application], scratch: _Scratch) -> None:
+        """Render the changed applications of clusters, between which objects may move."""
+        for new in (new for new in changed if new.destination):
+            self._progress(f"rendering {new.name}")
+            try:
+                self._readings[new] = reading = new.read(self.options, scratch)
+            except KactorsError as problem:
+                self._readings[new] = problem
+            else:
+                self._dependents.add_new(new, reading)
 
     def _enter_removal(self, old: Application, note: str = "") -> None:
         reason = "it is no longer deployed, and no event tests what depends on it"
@@ -268,10 +282,10 @@ class Survey:
             return
         try:
             with scratch_folders() as scratch:
-                reading = new.read(self.options, scratch)
+                reading = self._readings.get(new) or new.read(self.options, scratch)
+                if isinstance(reading, KactorsError):
+                    raise reading
                 earlier = Earlier(baseline=self._baselines.get(old.name if old else new.name))
-                if old_tree:
-                    self._dependents.add_new(new, reading)
                 if old and old_tree:
                     read_old = cache(lambda: old.read(self.options, scratch))
                     is_same = self._renders_as_before(new, reading, old, read_old, old_tree)
@@ -287,7 +301,8 @@ class Survey:
                     )  # fmt: skip
                     if not earlier.warnings:
                         self._dependents.add_old(old, read_old(), new.name)
-                earlier = earlier._replace(diagnoses=dangling)
+                of_peers = self._dependents.objects_beside(new)
+                earlier = earlier._replace(diagnoses=dangling, of_peers=of_peers)
                 try:
                     self._check(new, reading, earlier, count)
                 except NoWorkloads as problem:
@@ -295,9 +310,12 @@ class Survey:
                     if old and old_tree and not (earlier.warnings or self._entries[new].finding):
                         with old_tree.entered():
                             earlier = earlier_without_workloads(old.name, read_old(), self.options)
-                        self._compare(new, reading, earlier._replace(diagnoses=dangling))
                     elif dangling:
-                        self._compare(new, reading, Earlier(reading.source, diagnoses=dangling))
+                        earlier = Earlier(reading.source)
+                    else:
+                        return
+                    earlier = earlier._replace(diagnoses=dangling, of_peers=of_peers)
+                    self._compare(new, reading, earlier)
         except KactorsError as problem:
             origin = template_in(str(problem)) or entry.origin
             self._entries[new] = attrs.evolve(entry, origin=origin, reason=str(problem))

@@ -60,6 +60,11 @@ def _offers_of(release: Release) -> dict[Offer, Object]:
     return offers
 
 
+def offered_objects(release: Release) -> set[Identity]:
+    """Return the objects of a release to which others may refer."""
+    return {offer.target for offer in _offers_of(release)}
+
+
 def withdrawn_offers(
     before: Mapping[str, Release], after: Mapping[str, Release]
 ) -> dict[Offer, Provider]:

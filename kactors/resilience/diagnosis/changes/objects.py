@@ -166,7 +166,8 @@ class Side:
 def assumed_objects(change: Change) -> Iterator[NewAssumption]:
     """Yield the objects and keys that the new release lacks, and that the old one did not."""
     old, new = Side(change.old), Side(change.new)
-    of_cluster = set(map(identity_of, change.installation.cluster.objects))
+    installation = change.installation
+    of_cluster = {*map(identity_of, installation.cluster.objects), *installation.lifecycle.of_peers}
     for reference in new.references:
         target = reference.target
         was_outside = target in old.outside
