@@ -897,3 +897,63 @@ def test_a_name_that_another_application_gets_in_the_same_change_is_no_typo(name
     commit_cluster(app=ingress("frontend", 5432), infra=service("frontend"))
     write({"app/all.yaml": ingress("front-end", 5432), "infra/all.yaml": [service(name), OTHER]})
     assert changes()[0] == status
+
+
+def test_a_called_service_may_move_to_another_application():
+    workload, own_service, budget = Web().objects
+    commit_cluster(app=[workload, own_service, budget], infra=OTHER)
+    write({"app/all.yaml": [workload, budget], "infra/all.yaml": [OTHER, own_service]})
+    assert changes()[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "text"),
+    [
+        (ingress("db", 5432), ingress("db", 80), "the port 80 of Service db, which it lacks in"),
+        (OTHER, ingress("db", 80), "the port 80 of Service db, which it lacks in"),
+        (using_settings(), using_settings(key="zone"), "the key zone of ConfigMap settings, which"),
+        (calling("db.default.svc"), calling("db.data.svc"), "Service db in data, but infra@"),
+        (calling("db"), calling("db.default.svc.cluster.local:80"), "the port 80 of Service db"),
+        (OTHER, ingress("db", 5432), ""),
+        (calling("db"), calling("db.data.svc"), ""),
+        (using_settings(), using_settings(key="zone", optional=True), ""),
+    ],
+    ids=["port", "route", "key", "namespace", "address", "right port", "new address", "optional"],
+)
+def test_a_new_reference_fails_if_another_application_contradicts_it(old, new, text):
+    commit_cluster(user=old, infra=[service(), SETTINGS])
+    write({"user/all.yaml": new})
+    status, entries, _ = survey("--from=HEAD")
+    findings = (entries["user@cluster"]["result"] or {"findings": []})["findings"]
+    assert (status, [text in f["title"] for f in findings]) == (bool(text), [True] * bool(text))
+    assert entries["infra@cluster"]["status"] == "unchanged"
+
+
+def test_a_name_in_a_comment_or_in_the_deployer_of_another_application_is_no_reference():
+    commit_cluster(settings=SETTINGS, other=[remote("other"), resource("HelmRepository", "r")])
+    commit({"other/all.yaml": Path("other/all.yaml").read_text() + "# settings\n"})
+    write({"settings/all.yaml": OTHER})
+    assert changes() == (0, {"settings@cluster": "without workloads"})
+
+
+@pytest.mark.parametrize(("objects", "count"), [(CLAIM, 1), (SETTINGS, 0)])
+def test_the_data_of_a_renamed_kustomization_is_pointed_out(objects, count):
+    commit_cluster(app=[*Web().objects, objects])
+    write({"cluster/all.yaml": flux_kustomization("shop", "app")})
+    status, _, result = survey("--from=HEAD")
+    assert (status, ids_of(result).count("application-removed:app@cluster")) == (0, count)
+
+
+@pytest.mark.reports("dependency-cycle")
+def test_a_new_cycle_of_dependencies_fails():
+    def deployers(**needs):
+        return [
+            flux_kustomization(n, n, **({"dependsOn": [{"name": needs[n]}]} if n in needs else {}))
+            for n in "abcd"
+        ]
+
+    commit_cluster(**{name: resource("ConfigMap", name) for name in "abcd"})
+    commit({"cluster/all.yaml": deployers(a="b", b="c")})
+    for needed, status in (("a", 1), ("c", 1), ("d", 0)):
+        write({"cluster/all.yaml": deployers(a="b", b="c", c=needed)})
+        assert changes()[0] == status, needed

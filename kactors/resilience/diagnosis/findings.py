@@ -25,7 +25,7 @@ from kactors.resilience.diagnosis.upgrades import diagnose_upgrades
 from kactors.resilience.diagnosis.workloads import diagnose_workloads
 from kactors.resilience.inputs.application import why_not_application
 from kactors.resilience.inputs.lifecycle import ROLLBACK, UPGRADE
-from kactors.resilience.inputs.release import CONTROLLERS, Release, Workload
+from kactors.resilience.inputs.release import CONTROLLERS, Release, Workload, identity_of
 from kactors.resilience.patches import Change
 from kactors.resilience.runs.impact import Impact, WaitReason, worst_of
 from kactors.resilience.runs.trial import Trial
@@ -151,10 +151,14 @@ def findings_of(
     release = installation.release
     measured = {w.label: list(_measured_causes(trial, w, limits)) for w in release.workloads}
     candidates = with_old_release(trial, list(_diagnoses(trial)))
+    if baseline:
+        moved = installation.lifecycle.of_peers
+        lost = baseline.lost_services(release)
+        candidates += [one for one in lost if identity_of(one.subject) not in moved]
     # These two only explain an impact, so they do not count if it is within its limits.
     diagnoses = [
         d
-        for d in (*candidates, *(baseline.lost_services(release) if baseline else ()))
+        for d in candidates
         if d.cause not in {Cause.NO_OVERLAP, Cause.OLD_RELEASE}
         or d.workload not in measured  # it is rendered only for the upgrade
         or any(cause in d.replaces and i.event == d.event for cause, i in measured[d.workload])

@@ -48,6 +48,11 @@ ROLLOUT: Final = "rollout"
 UPGRADE: Final = "helm-upgrade"
 ROLLBACK: Final = "helm-rollback"
 _ABSENT: Final = object()
+#: The warnings about the references of Flux that are mistakes if a change brings them.
+_REMEDIES: Final = {
+    "source-not-found": "add it to the cluster, or correct the reference",
+    "dependency-cycle": "remove one of the dependencies",
+}
 _WITH_DATA: Final = ("Namespace", "PersistentVolumeClaim")
 
 
@@ -237,12 +242,12 @@ def lost_references(source: Source, old: Source | None) -> Iterator[Diagnosis]:
     known, earlier = {warning.id for warning in old.ignored}, set(map(title_of, old.referrers))
     users = {title_of(obj): obj for obj in source.referrers if title_of(obj) in earlier}
     for warning in source.ignored:
-        is_new = warning.code == "source-not-found" and warning.id not in known
+        is_new = warning.code in _REMEDIES and warning.id not in known
         if is_new and (user := users.get(warning.fields["object"])):
             yield Diagnosis(
                 Severity.BROKEN, Cause.MISSING_OBJECT, str(warning), user,
-                detail=warning.fields["source"], effect="Flux waits for it forever",
-                remedy="add it to the cluster, or correct the reference",
+                detail=warning.fields.get("source", "cycle"), effect="Flux waits for it forever",
+                remedy=_REMEDIES[warning.code],
             )  # fmt: skip
 
 

@@ -165,7 +165,8 @@ def _markdown_finding(
     is_aside = result.regressions is not None and not any(map(result.is_to_blame, group))
     if group[0].is_brief or is_aside:
         return [title, "", *folded("Details", [*summary, *details])]
-    return [f"**{title}**", "", *summary, *folded("What happens, and the fix", details)]
+    fold = folded("What happens, and the fix", details) if details else []
+    return [f"**{title}**", "", *summary, *fold]
 
 
 def escaped(text: str) -> str:

@@ -123,6 +123,10 @@ class Application:
         remote = [server for server in given if server and server not in _OWN_CLUSTER]
         return self.lineage[0], self.cluster and self.cluster.entry, str(remote)
 
+    def comes_from(self, parent: "Application") -> bool:
+        """Return whether it is deployed through another one, of this version or the next."""
+        return bool(parent.lineage) and self.lineage[: len(parent.lineage)] == parent.lineage
+
     def is_below(self, folder: Path) -> bool:
         """Return whether it belongs to the check of a folder."""
         return any(path.is_relative_to(folder) for path in self.paths)

@@ -32,7 +32,7 @@ from kactors.scenario.manifest_files import Origin
 #: The codes of the warnings that a rendering lacks objects.
 LEFT_OUT: Final = frozenset({*UNREAD, "part-not-built"})
 #: Flux stops at such a missing object, though the rendering may be the same without it.
-_MISSING: Final = ("source-not-found", "values-not-read")
+_MISSING: Final = ("source-not-found", "dependency-cycle", "values-not-read")
 _OF_CONTENTS: Final = ("path", "components", "patches", "images", "postBuild", "source", "sources")
 _DEPLOYER: Final = re.compile(
     rb"kind\W+(Application|ApplicationSet|HelmRelease)\b|kustomize\.toolkit\.fluxcd\.io/v"

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -32,7 +32,6 @@ from kactors.resilience.report.places import template_in
 from kactors.resilience.report.result import Result
 from kactors.resilience.repository import comparison
 from kactors.resilience.repository.application import Application
-from kactors.resilience.repository.dependents import Dependents
 from kactors.resilience.repository.discovery import discover
 from kactors.resilience.repository.old_release import (
     check_without_workloads,
@@ -40,10 +39,11 @@ from kactors.resilience.repository.old_release import (
     earlier_without_workloads,
 )
 from kactors.resilience.repository.outcome import Entry, Outcome, Report, Status
-from kactors.resilience.repository.removal import data_note, read_removed
+from kactors.resilience.repository.peers import Peers
+from kactors.resilience.repository.removal import data_note
+from kactors.resilience.repository.renderings import Renderings
 from kactors.resilience.repository.revision import Tree, export
 from kactors.resilience.repository.settings import narrowed, settings_of, with_absolute_paths
-from kactors.resilience.terms import Diagnosis
 from kactors.scenario.errors import InvalidScenario
 
 _CUT_OFF: Final = "the command ended before its turn: run it again, with more time"
@@ -70,12 +70,7 @@ class Survey:
     #: The settings and the values of ``--accept`` that have had an effect.
     _used: set[tuple[str, str]] = attrs.field(factory=set, init=False)
     _top: Path = attrs.field(factory=Path, init=False)
-    _readings: dict[Application, Reading | KactorsError] = attrs.field(factory=dict, init=False)
-    _dependents: Dependents = attrs.field(init=False)
     _is_done: bool = attrs.field(default=False, init=False)
-
-    def __attrs_post_init__(self) -> None:
-        self._dependents = Dependents(self.options)
 
     @property
     def _acceptance(self) -> Acceptance:
@@ -115,28 +110,58 @@ class Survey:
             elif previous:
                 old_tree = export(self.root, previous, scratch())
             self._top = tree.top
+            news = Renderings(tree, self.options, scratch)
+            olds = Renderings(old_tree, self.options, scratch) if old_tree else None
             with tree.entered():
-                news = every = self._discover(tree, scratch)
-                olds = every_old = self._discover(old_tree, scratch) if old_tree else []
-                # One that moves into the folder or out of it is neither new nor removed.
-                names = {one.name for one in (*news, *olds) if one.is_below(below)}
-                news, olds = ([one for one in side if one.name in names] for side in (news, olds))
-                for new in news:
-                    self._entries[new] = Entry(new.name, new.origin, Status.NOT_CHECKED, _CUT_OFF)
-                pairs = self._compare_inputs(news, olds, tree, old_tree) if old_tree else {}
-                waiting = [new for new, entry in self._entries.items() if entry.reason == _CUT_OFF]
-                if old_tree:
-                    self._read_ahead(waiting, scratch)
-                for number, new in enumerate(waiting, 1):
-                    self._settle(new, pairs.get(new), old_tree, f"{number} of {len(waiting)}")
-                self._doubt_removals(news, pairs)
-                if old_tree:
-                    self._read_removed(old_tree)
-                    self._settle_dependents(every, every_old, pairs, old_tree)
-                else:
-                    self._warnings += self._missing_from_baseline(every)
+                self._settle_all(below, news, olds, scratch)
         self._warnings += self._unused()
         self._is_done = True
+
+    def _settle_all(
+        self, below: Path, news: Renderings, olds: Renderings | None, scratch: _Scratch
+    ) -> None:
+        every = self._discover(news.tree, scratch)
+        every_old = self._discover(olds.tree, scratch) if olds else []
+        # One that moves into the folder or out of it is neither new nor removed.
+        names = {one.name for one in (*every, *every_old) if one.is_below(below)}
+        own, own_old = ([one for one in side if one.name in names] for side in (every, every_old))
+        for new in own:
+            self._entries[new] = Entry(new.name, new.origin, Status.NOT_CHECKED, _CUT_OFF)
+        pairs, peers = {}, Peers(self.options, self._progress)
+        if olds:
+            pairs = self._compare_inputs(own, own_old, news, olds)
+            changed = {new: pairs.get(new) for new in self._waiting}
+            peers.follow(every, changed, self._surely_removed(news), news, olds)
+            outside = {old.name: old for old in every_old if old.name not in names}
+            for new in (*peers.dangling, *peers.unread):
+                entry = self._entries.get(new) or Entry(new.name, new.origin, Status.NOT_CHECKED)
+                reason = peers.unread.get(new, _CUT_OFF)
+                self._entries[new] = attrs.evolve(entry, status=Status.NOT_CHECKED, reason=reason)
+                if new.name in outside:
+                    pairs[new] = outside[new.name]
+        waiting = self._waiting
+        for number, new in enumerate(waiting, 1):
+            self._settle(new, pairs.get(new), (news, olds), peers, f"{number} of {len(waiting)}")
+        self._doubt_removals(every, pairs)
+        if olds:
+            self._name_lost_data(pairs, olds)
+        for name in () if olds else sorted(self._baselines.keys() - {one.name for one in every}):
+            text = f"{name} of the baseline is no longer deployed, or has another name"
+            self._warnings.append(Notice("application-removed", text, application=name))
+
+    @property
+    def _waiting(self) -> list[Application]:
+        return [new for new, entry in self._entries.items() if entry.reason == _CUT_OFF]
+
+    def _surely_removed(self, news: Renderings) -> list[Application]:
+        """Return the removed applications, other than those that a broken parent may still have."""
+        waiting = self._waiting
+        return [
+            old
+            for old, entry in self._entries.items()
+            if entry.status is Status.REMOVED
+            if all(news.is_whole(parent) for parent in waiting if old.comes_from(parent))
+        ]
 
     def _read_options(self) -> None:
         """Refuse bad options at once, which would otherwise be blamed on each application."""
@@ -165,16 +190,19 @@ class Survey:
         return every
 
     def _compare_inputs(
-        self, news: Sequence[Application], olds: Sequence[Application], tree: Tree, old_tree: Tree
+        self,
+        own: Sequence[Application],
+        own_old: Sequence[Application],
+        news: Renderings,
+        olds: Renderings,
     ) -> dict[Application, Application]:
         """Enter what is unchanged or removed; return the old version of each application."""
 
         @cache
         def workloads_of(application: Application) -> frozenset[object]:
             self._progress(f"looking for another name of {application.name}")
-            side = tree if application in news else old_tree
-            with suppress(KactorsError), side.entered(), scratch_folders() as scratch:
-                objects = application.read(self.options, scratch).source.objects
+            with suppress(KactorsError):
+                objects = (news if application in own else olds).of(application).source.objects
                 return frozenset(
                     (obj["kind"], str(obj["metadata"].get("namespace")), name_of(obj))
                     for obj in objects
@@ -182,32 +210,21 @@ class Survey:
                 )
             return frozenset()
 
-        pairs = comparison.paired(news, olds, workloads_of)
-        for new in news:
+        pairs = comparison.paired(own, own_old, workloads_of)
+        for new in own:
             old, entry = pairs.get(new), self._entries[new]
             former = old.name if old and old.name != new.name else ""
             is_same = comparison.has_moved_inputs if former else comparison.has_same_inputs
-            if is_same(old, new) if old else comparison.is_left_over(new, tree, old_tree):
+            if is_same(old, new) if old else comparison.is_left_over(new, news.tree, olds.tree):
                 entry = attrs.evolve(entry, status=Status.UNCHANGED, reason="")
             self._entries[new] = attrs.evolve(entry, former=former)
             if entry.status is Status.UNCHANGED and not new.source:
                 del self._entries[new]
-        for old in olds:
+        for old in own_old:
             is_gone = old.source and old not in pairs.values()
-            if is_gone and not comparison.is_taken_up(old, news, tree):
+            if is_gone and not comparison.is_taken_up(old, own, news.tree):
                 self._enter_removal(old)
         return pairs
-
-    def _read_ahead(self, changed: Sequence[Application], scratch: _Scratch) -> None:
-        """Render the changed applications of clusters, between which objects may move."""
-        for new in (new for new in changed if new.destination):
-            self._progress(f"rendering {new.name}")
-            try:
-                self._readings[new] = reading = new.read(self.options, scratch)
-            except KactorsError as problem:
-                self._readings[new] = problem
-            else:
-                self._dependents.add_new(new, reading)
 
     def _enter_removal(self, old: Application, note: str = "") -> None:
         reason = "it is no longer deployed, and no event tests what depends on it"
@@ -215,38 +232,18 @@ class Survey:
         warning = Notice("application-removed", f"{old.name}: {reason}", application=old.name)
         self._entries[old] = Entry(old.name, old.origin, Status.REMOVED, reason, warning=warning)
 
-    def _read_removed(self, old_tree: Tree) -> None:
-        for old, entry in [*self._entries.items()]:
+    def _name_lost_data(self, pairs: Mapping[Application, Application], olds: Renderings) -> None:
+        """Say which data a deployer may take with it that is removed, or gets another name."""
+        for one, entry in [*self._entries.items()]:
+            old = pairs.get(one)
             if entry.status is Status.REMOVED:
+                self._progress(f"looking for the data of {one.name}")
+                self._enter_removal(one, data_note(one, olds))
+            elif old and old.is_deployed and old.lineage[-1] != one.lineage[-1]:
                 self._progress(f"looking for the data of {old.name}")
-                reading = read_removed(old, old_tree, self.options)
-                self._enter_removal(old, data_note(reading))
-                if reading:
-                    self._dependents.add_old(old, reading, old.name)
-
-    def _missing_from_baseline(self, every: Sequence[Application]) -> Iterator[Notice]:
-        for name in sorted(self._baselines.keys() - {one.name for one in every}):
-            text = f"{name} of the baseline is no longer deployed, or has another name"
-            yield Notice("application-removed", text, application=name)
-
-    def _settle_dependents(
-        self,
-        every: Sequence[Application],
-        every_old: Sequence[Application],
-        pairs: Mapping[Application, Application],
-        old_tree: Tree,
-    ) -> None:
-        """Check the applications that need what the change takes from others."""
-        changed = [new for new, e in self._entries.items() if e.status is not Status.UNCHANGED]
-        for new, found in self._dependents.find(every, changed, self._progress):
-            reason = found if isinstance(found, str) else _CUT_OFF
-            former = self._entries[new].former if new in self._entries else ""
-            entry = Entry(new.name, new.origin, Status.NOT_CHECKED, reason, former=former)
-            self._entries[new] = entry
-            if not isinstance(found, str):
-                # Only those in the given folder have been paired.
-                old = pairs.get(new) or next((o for o in every_old if o.name == new.name), None)
-                self._settle(new, old, old_tree, "a dependent", tuple(found))
+                if note := data_note(old, olds):
+                    text = f"{old.lineage[-1]} is deleted, as {one.name} replaces it. {note}"
+                    self._warnings.append(Notice("application-removed", text, application=old.name))
 
     def _doubt_removals(self, news: Sequence[Application], paired: Container[Application]) -> None:
         """Take back the removals below a parent that was not checked, which may still have them."""
@@ -254,7 +251,7 @@ class Survey:
         held_up: set[Path] = set()
         for old in (application for application in self._entries if application not in news):
             for parent in unchecked:
-                if parent.lineage and old.lineage[: len(parent.lineage)] == parent.lineage:
+                if old.comes_from(parent):
                     reason = f"it came from {parent.name}, which was not checked: correct that"
                     self._entries[old] = Entry(
                         old.name, old.origin, Status.NOT_CHECKED, reason, parent=parent.name
@@ -270,52 +267,47 @@ class Survey:
         self,
         new: Application,
         old: Application | None,
-        old_tree: Tree | None,
+        renderings: tuple[Renderings, Renderings | None],
+        peers: Peers,
         count: str,
-        dangling: tuple[Diagnosis, ...] = (),
     ) -> None:
-        """Give an application its status; one with dangling references is checked in any case."""
+        """Give an application its status."""
         self._progress(f"{count}: {new.name}")
-        entry = self._entries[new]
+        entry, (news, olds), dangling = self._entries[new], renderings, peers.dangling.get(new, ())
         if new.source is None:
             self._settle_file(new)
             return
+
+        def among_peers(earlier: Earlier) -> Earlier:
+            return earlier._replace(
+                diagnoses=dangling, of_peers=peers.objects.get(new, frozenset())
+            )
+
         try:
-            with scratch_folders() as scratch:
-                reading = self._readings.get(new) or new.read(self.options, scratch)
-                if isinstance(reading, KactorsError):
-                    raise reading
-                earlier = Earlier(baseline=self._baselines.get(old.name if old else new.name))
-                if old and old_tree:
-                    read_old = cache(lambda: old.read(self.options, scratch))
-                    is_same = self._renders_as_before(new, reading, old, read_old, old_tree)
-                    if is_same and not dangling:
-                        changed = listed(comparison.changed_inputs(old, new))
-                        reason = "it renders as before" + f", in spite of {changed}" * bool(changed)
-                        entry = attrs.evolve(entry, status=Status.UNCHANGED, reason=reason)
-                        self._entries[new] = entry
-                        return
-                    earlier = earlier_of(
-                        old.name, old_tree, read_old, self.options,
-                        lambda step: self.look(f"{count}: {step}"), earlier.baseline,
-                    )  # fmt: skip
-                    if not earlier.warnings:
-                        self._dependents.add_old(old, read_old(), new.name)
-                of_peers = self._dependents.objects_beside(new)
-                earlier = earlier._replace(diagnoses=dangling, of_peers=of_peers)
-                try:
-                    self._check(new, reading, earlier, count)
-                except NoWorkloads as problem:
-                    self._entries[new] = self._without_workloads(new, str(problem), earlier)
-                    if old and old_tree and not (earlier.warnings or self._entries[new].finding):
-                        with old_tree.entered():
-                            earlier = earlier_without_workloads(old.name, read_old(), self.options)
-                    elif dangling:
-                        earlier = Earlier(reading.source)
-                    else:
-                        return
-                    earlier = earlier._replace(diagnoses=dangling, of_peers=of_peers)
-                    self._compare(new, reading, earlier)
+            reading = news.of(new)
+            earlier = Earlier(baseline=self._baselines.get(old.name if old else new.name))
+            if old and olds:
+                if not dangling and self._renders_as_before(new, reading, old, olds):
+                    changed = listed(comparison.changed_inputs(old, new))
+                    reason = "it renders as before"
+                    if changed:
+                        reason += f" after a change of {changed}"
+                    self._entries[new] = attrs.evolve(entry, status=Status.UNCHANGED, reason=reason)
+                    return
+                earlier = earlier_of(
+                    old.name, olds.tree, partial(olds.of, old), self.options,
+                    lambda step: self.look(f"{count}: {step}"), earlier.baseline,
+                )  # fmt: skip
+            try:
+                self._check(new, reading, among_peers(earlier), count)
+            except NoWorkloads as problem:
+                self._entries[new] = self._without_workloads(new, str(problem), earlier)
+                if old and olds and not (earlier.warnings or self._entries[new].finding):
+                    with olds.tree.entered():
+                        earlier = earlier_without_workloads(old.name, olds.of(old), self.options)
+                    self._compare(new, reading, among_peers(earlier))
+                elif dangling:
+                    self._compare(new, reading, among_peers(Earlier(reading.source)))
         except KactorsError as problem:
             origin = template_in(str(problem)) or entry.origin
             self._entries[new] = attrs.evolve(entry, origin=origin, reason=str(problem))
@@ -333,22 +325,17 @@ class Survey:
             self._entries[file] = attrs.evolve(self._entries[file], reason=reason, warning=warning)
 
     def _renders_as_before(
-        self,
-        new: Application,
-        reading: Reading,
-        old: Application,
-        read_old: Callable[[], Reading],
-        old_tree: Tree,
+        self, new: Application, reading: Reading, old: Application, olds: Renderings
     ) -> bool:
         def again() -> tuple[comparison.Words, comparison.Words]:
             with scratch_folders() as scratch:
-                with old_tree.entered():
+                with olds.tree.entered():
                     words = comparison.words_of(old.read(self.options, scratch))
                 return words, comparison.words_of(new.read(self.options, scratch))
 
         with suppress(InvalidScenario):  # the check reports why the old one does not render
-            with old_tree.entered():
-                before = comparison.words_of(read_old())
+            with olds.tree.entered():
+                before = comparison.words_of(olds.of(old))
             after = comparison.words_of(reading)
             if not reading.has_used_values:  # only charts are random
                 return before is not None and before == after

@@ -1,8 +1,11 @@
-"""The references of one application to what a change takes from another one in its cluster."""
+"""The references between the applications of a cluster that a change breaks, at either end."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from functools import cached_property
 from typing import Final, NamedTuple
+
+import attrs
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
@@ -20,6 +23,8 @@ _KINDS: Final = (
     "ClusterRole", "ConfigMap", "IngressClass", "Namespace", "PersistentVolumeClaim",
     "PriorityClass", "Role", "Secret", "Service", "ServiceAccount", "StorageClass",
 )  # fmt: skip
+#: The full host name of a Service, with its port.
+_ADDRESS: Final = re.compile(r"(?<![\w.-])([a-z0-9-]+)\.([a-z0-9-]+)\.svc\b[a-z.]*(?::(\d+)\b)?")
 
 
 class Offer(NamedTuple):
@@ -30,17 +35,16 @@ class Offer(NamedTuple):
 
 
 class Provider(NamedTuple):
-    """The application that had an offer.
-
-    Attributes:
-        manifest: the old version of the object; empty for an operator's.
-        heir: its new version; empty if there is none.
-    """
+    """The application with an offer, and the object's manifest; that is empty for an operator's."""
 
     application: str
-    is_removed: bool
     manifest: Object
-    heir: Object
+
+
+class _Use(NamedTuple):
+    holder: Object
+    offer: Offer
+    cause: Cause
 
 
 def _offers_of(release: Release) -> dict[Offer, Object]:
@@ -65,70 +69,161 @@ def offered_objects(release: Release) -> set[Identity]:
     return {offer.target for offer in _offers_of(release)}
 
 
-def withdrawn_offers(
-    before: Mapping[str, Release], after: Mapping[str, Release]
-) -> dict[Offer, Provider]:
-    """Return the offers of some old releases that no new one has; both are given by name."""
-    kept = {offer: obj for release in after.values() for offer, obj in _offers_of(release).items()}
+@attrs.frozen(eq=False, slots=False)
+class Neighbourhood:
+    """Some applications of one cluster, each by its present name.
+
+    Attributes:
+        before: the old releases of those that are changed or removed.
+        after: the new releases.
+        edited: those that are changed or added.
+    """
+
+    before: Mapping[str, Release]
+    after: Mapping[str, Release]
+    edited: Collection[str]
+
+    @cached_property
+    def _offers(self) -> dict[Offer, Provider]:
+        return _providers_in(self.after)
+
+    @cached_property
+    def _withdrawn(self) -> dict[Offer, Provider]:
+        return {
+            offer: provider
+            for offer, provider in _providers_in(self.before).items()
+            if offer not in self._offers and not self._may_be_created(offer.target)
+            # An object stays as it is if it is exempt from pruning.
+            if Offer(offer.target) in self._offers or not _is_exempt(provider.manifest)
+        }
+
+    def _may_be_created(self, target: Identity) -> bool:
+        return any(release.custom.may_create(*target) for release in self.after.values())
+
+    @property
+    def withdrawn_names(self) -> set[str]:
+        """The names of the objects that are gone, or have lost a key or a port."""
+        return {offer.target[2] for offer in self._withdrawn}
+
+    @property
+    def wanted_names(self) -> set[str]:
+        """The names in the new references that another application can prove wrong."""
+        offers = (use.offer for name in self.edited for use in self._added_uses(name))
+        return {offer.target[2] for offer in offers if offer.part or offer.target[0] == "Service"}
+
+    def dangling_references(self, name: str) -> tuple[Diagnosis, ...]:
+        """Return a diagnosis for each reference of an application that the change has broken."""
+        workloads, diagnoses = self.after[name].workloads, {}
+        for (holder, offer, cause), clause, remedy in (*self._lost(name), *self._misled(name)):
+            (kind, _, target), part = offer
+            subject = f"the {'port' if kind == 'Service' else 'key'} {part} of " * bool(part)
+            title = f"{title_of(holder)} needs {subject}{kind} {target}{clause}"
+            diagnoses[title] = Diagnosis(
+                Severity.BROKEN, cause, title, holder,
+                workload=next((w.label for w in workloads if w.manifest is holder), ""),
+                effect="the reference leads nowhere", detail=f"{kind}/{target} {part}".strip(),
+                remedy=remedy,
+            )  # fmt: skip
+        return tuple(diagnoses.values())
+
+    def _lost(self, name: str) -> Iterator[tuple[_Use, str, str]]:
+        """Yield the uses of what others no longer offer, each with a clause and a remedy."""
+        side = Side(self.after[name])
+        for use in (*_uses_in(side), *self._calls_of_withdrawn_ports(side.release)):
+            provider, whole = self._withdrawn.get(use.offer), Offer(use.offer.target)
+            if not provider or provider.application == name or side.provides(whole.target):
+                continue
+            # The pods that a binding is for have gone with their application.
+            is_binding = use.cause is Cause.PERMISSIONS and whole.target[0] == "ServiceAccount"
+            if not is_binding or provider.application in self.after:
+                yield (
+                    use._replace(offer=whole) if whole in self._withdrawn else use,
+                    f", which the change takes from the application {provider.application}",
+                    f"keep it in {provider.application}, or change the reference",
+                )
+
+    def _calls_of_withdrawn_ports(self, release: Release) -> Iterator[_Use]:
+        for owner in (*release.workloads, *release.jobs):
+            settings = release.settings_of(owner)
+            for offer, provider in self._withdrawn.items():
+                kind, namespace, name = offer.target
+                is_near = namespace == owner.namespace or f"{name}.{namespace}" in settings
+                if is_near and kind == "Service" and offer.part.isdecimal():
+                    heir = self._offers.get(Offer(offer.target), Provider("", {})).manifest
+                    if _misses_port(settings, provider.manifest, heir, int(offer.part)):
+                        yield _Use(owner.manifest, offer, Cause.ADDRESS)
+
+    def _old_offers_used_by(self, name: str) -> set[Offer]:
+        old = Side(self.before.get(name) or Release(()))
+        return {use.offer for use in (*_uses_in(old), *_addresses_in(old.release))}
+
+    def _added_uses(self, name: str) -> list[_Use]:
+        """Return the references to the outside that only the new version of an application has."""
+        if name not in self.edited:
+            return []
+        side, known = Side(self.after[name]), self._old_offers_used_by(name)
+        uses = (*_uses_in(side), *_addresses_in(side.release))
+        return [u for u in uses if u.offer not in known and not side.provides(u.offer.target)]
+
+    def _misled(self, name: str) -> Iterator[tuple[_Use, str, str]]:
+        """Yield the new uses that the objects of others contradict, like `_lost`."""
+        for use in self._added_uses(name):
+            offer, (kind, namespace, target) = use.offer, use.offer.target
+            is_settled = offer in self._offers or offer in self._withdrawn
+            if is_settled or self._may_be_created(offer.target):
+                continue
+            if provider := self._offers.get(Offer(offer.target)):
+                if _lists_its_parts(provider.manifest):
+                    clause = f", which it lacks in the application {provider.application}"
+                    yield use, clause, f"add it to {provider.application}, or change the reference"
+                continue
+            former = (one.target for one in sorted(self._old_offers_used_by(name)))
+            for meant in (t for t in former if t[0] == kind == "Service" and t[2] == target):
+                if provider := self._offers.get(Offer(meant)):
+                    yield (
+                        use._replace(offer=Offer(offer.target)),
+                        f" in {namespace}, but {provider.application} has it in {meant[1]}",
+                        f"name the namespace {meant[1]}",
+                    )
+
+
+def _providers_in(releases: Mapping[str, Release]) -> dict[Offer, Provider]:
     return {
-        offer: Provider(name, name not in after, obj, kept.get(Offer(offer.target), {}))
-        for name, release in before.items()
+        offer: Provider(name, obj)
+        for name, release in releases.items()
         for offer, obj in _offers_of(release).items()
-        if offer not in kept
-        # An object stays as it is if it is exempt from pruning.
-        if Offer(offer.target) in kept or not (obj and is_kept(obj))
-        if not any(other.custom.may_create(*offer.target) for other in after.values())
     }
 
 
-def dangling_references(release: Release, withdrawn: Mapping[Offer, Provider]) -> list[Diagnosis]:
-    """Return a diagnosis for each object of a release that refers to a withdrawn offer."""
-    side, diagnoses = Side(release), {}
-    for holder, offer, cause in _uses(side, withdrawn):
-        if offer in withdrawn and not side.provides(offer.target):
-            whole = Offer(offer.target)
-            (kind, _, name), part = whole if whole in withdrawn else offer
-            subject = f"the {'port' if kind == 'Service' else 'key'} {part} of " * bool(part)
-            provider = withdrawn[offer].application
-            title = (
-                f"{title_of(holder)} needs {subject}{kind} {name}, which the change takes from "
-                f"the application {provider}"
-            )
-            diagnoses[title] = Diagnosis(
-                Severity.BROKEN, cause, title, holder,
-                workload=next((w.label for w in release.workloads if w.manifest is holder), ""),
-                effect="the reference leads nowhere", detail=f"{kind}/{name} {part}".strip(),
-                remedy=f"keep it in {provider}, or change the reference",
-            )  # fmt: skip
-    return list(diagnoses.values())
+def _is_exempt(manifest: Object) -> bool:
+    return bool(manifest) and is_kept(manifest)
 
 
-def _uses(side: Side, withdrawn: Mapping[Offer, Provider]) -> Iterator[tuple[Object, Offer, Cause]]:
-    release = side.release
-    # The pods that a binding is for have gone with their application.
-    removed = (offer.target for offer, provider in withdrawn.items() if provider.is_removed)
-    idle = {target for target in removed if target[0] == "ServiceAccount"}
+def _lists_its_parts(manifest: Object) -> bool:
+    """Return whether an object has only the keys or ports of its manifest."""
+    if manifest.get("kind") == "Service":
+        return bool(manifest.get("spec")) and is_proxied(manifest)
+    return bool(keys_of(manifest))  # a program may fill an empty one
+
+
+def _uses_in(side: Side) -> Iterator[_Use]:
     for reference in side.references:
-        is_harmless = reference.is_optional or (reference.target in idle and not reference.is_need)
-        for key in () if is_harmless else ("", *reference.keys):
-            yield reference.holder, Offer(reference.target, key), cause_of(reference)
-    for backend in release.backends:
-        if not (backend.is_guess or backend.by_target):
+        for key in () if reference.is_optional else ("", *reference.keys):
+            yield _Use(reference.holder, Offer(reference.target, key), cause_of(reference))
+    for backend in side.release.backends:
+        if not (backend.is_guess or backend.by_target or backend.port == "use-annotation"):
             target = "Service", backend.namespace, backend.name
-            yield backend.caller, Offer(target, backend.port), Cause.BACKEND
+            yield _Use(backend.caller, Offer(target, backend.port), Cause.BACKEND)
+
+
+def _addresses_in(release: Release) -> Iterator[_Use]:
     for owner in (*release.workloads, *release.jobs):
-        settings = release.settings_of(owner)
-        for offer, provider in withdrawn.items():
-            kind, namespace, name = offer.target
-            is_near = namespace == owner.namespace or f"{name}.{namespace}" in settings
-            is_port = kind == "Service" and offer.part.isdecimal()
-            if is_near and is_port and _misses_port(settings, provider, int(offer.part)):
-                yield owner.manifest, offer, Cause.ADDRESS
+        for name, namespace, port in _ADDRESS.findall(release.settings_of(owner)):
+            yield _Use(owner.manifest, Offer(("Service", namespace, name), port), Cause.ADDRESS)
 
 
-def _misses_port(settings: str, provider: Provider, port: int) -> bool:
+def _misses_port(settings: str, service: Object, heir: Object, port: int) -> bool:
     """Return whether settings mean a port of a Service that can no longer be reached."""
-    service, heir = provider.manifest, provider.heir
     if not has_address(settings, service, port) or (heir and not is_proxied(heir)):
         return False
     # A host alone may be meant for one of the ports that remain.
