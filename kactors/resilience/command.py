@@ -79,7 +79,7 @@ class Earlier(NamedTuple):
     baseline: Baseline | None = None
     warnings: tuple[Notice, ...] = ()
     diagnoses: tuple[Diagnosis, ...] = ()
-    of_peers: frozenset[Identity] = frozenset()
+    of_peers: Mapping[Identity, set[str]] = {}
 
 
 @contextmanager

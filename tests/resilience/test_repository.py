@@ -899,11 +899,44 @@ def test_a_name_that_another_application_gets_in_the_same_change_is_no_typo(name
     assert changes()[0] == status
 
 
-def test_a_called_service_may_move_to_another_application():
+@pytest.mark.parametrize(
+    ("user", "old", "new"),
+    [
+        ([ingress("db", 5432)], service(), service(port=1)),
+        (using_settings(), SETTINGS, SETTINGS | {"data": {"b": "1"}}),
+    ],
+    ids=["port", "key"],
+)
+def test_a_move_fails_if_the_object_loses_a_part_that_its_old_application_needs(user, old, new):
+    commit_cluster(app=[*user, old], infra=OTHER)
+    write({"app/all.yaml": user, "infra/all.yaml": [OTHER, new]})
+    assert changes()[0] == 1
+
+
+@pytest.mark.parametrize(("shift", "status"), [(0, 0), (1, 1)])
+def test_a_called_service_may_move_to_another_application_with_its_port(shift, status):
     workload, own_service, budget = Web().objects
     commit_cluster(app=[workload, own_service, budget], infra=OTHER)
+    own_service["spec"]["ports"][0]["port"] += shift
     write({"app/all.yaml": [workload, budget], "infra/all.yaml": [OTHER, own_service]})
-    assert changes()[0] == 0
+    assert changes()[0] == status
+
+
+def test_an_invalid_application_that_renders_as_before_hides_no_loss_of_the_others():
+    commit_cluster(user=ingress("db", 5432), infra=service(), odd=service("odd", port="http"))
+    write({"infra/all.yaml": OTHER, "odd/all.yaml": Path("odd/all.yaml").read_text() + "# a\n"})
+    assert changes()[0] == 1
+
+
+@pytest.mark.parametrize(
+    ("folder", "cluster", "status"), [("argo", "other", 1), ("more", "in-cluster", 0)]
+)
+def test_an_application_takes_its_objects_along_to_another_cluster(folder, cluster, status):
+    user, infra = (application(path, path=path) for path in ("user", "infra"))
+    commit({"argo/a.yaml": [user, infra], "user/a.yaml": ingress(), "infra/a.yaml": Web().objects})
+    infra["spec"]["destination"]["name"] = cluster
+    write({"argo/a.yaml": user, f"{folder}/b.yaml": infra})
+    assert changes()[0] == status
 
 
 @pytest.mark.parametrize(
@@ -957,3 +990,14 @@ def test_a_new_cycle_of_dependencies_fails():
     for needed, status in (("a", 1), ("c", 1), ("d", 0)):
         write({"cluster/all.yaml": deployers(a="b", b="c", c=needed)})
         assert changes()[0] == status, needed
+
+
+def test_a_cycle_fails_that_is_closed_by_a_deployer_of_deployers():
+    app = flux_kustomization("app", "app", dependsOn=[{"name": "top"}])
+    commit({
+        "cluster/all.yaml": [app, flux_kustomization("top", "top")], "app/all.yaml": OTHER,
+        "top/all.yaml": flux_kustomization("infra", "infra"), "infra/all.yaml": SETTINGS,
+    })  # fmt: skip
+    top = flux_kustomization("top", "top", dependsOn=[{"name": "app"}])
+    write({"cluster/all.yaml": [app, top]})
+    assert changes()[0] == 1

@@ -152,9 +152,11 @@ def findings_of(
     measured = {w.label: list(_measured_causes(trial, w, limits)) for w in release.workloads}
     candidates = with_old_release(trial, list(_diagnoses(trial)))
     if baseline:
-        moved = installation.lifecycle.of_peers
-        lost = baseline.lost_services(release)
-        candidates += [one for one in lost if identity_of(one.subject) not in moved]
+        for lost in baseline.lost_services(release):
+            # A Service may move to another application, where an operator's has unknown ports.
+            ports = installation.lifecycle.of_peers.get(identity_of(lost.subject))
+            if ports is None or (ports and lost.detail not in ports):
+                candidates.append(lost)
     # These two only explain an impact, so they do not count if it is within its limits.
     diagnoses = [
         d

@@ -65,7 +65,8 @@ class Lifecycle:
         upgrades: the objects that the chart renders for an upgrade, by its event.
         previous: the objects of the old release; None if there is none.
         previous_given: those objects without their defaults.
-        of_peers: the objects that other applications of the cluster have after the same change.
+        of_peers: the objects that other applications of the cluster have after the same change,
+            each with its keys or ports.
         diagnoses: those with CRDs, Namespaces and Flux's references, which no simulation shows.
         warnings: the limits of the renderings for upgrades.
     """
@@ -76,7 +77,7 @@ class Lifecycle:
     upgrades: Mapping[str, Sequence[Object]] = attrs.field(factory=dict)
     previous: Sequence[Object] | None = None
     previous_given: Sequence[Object] = ()
-    of_peers: frozenset[Identity] = frozenset()
+    of_peers: Mapping[Identity, set[str]] = attrs.field(factory=dict)
     refusals: Sequence[Refusal] = ()
     diagnoses: Sequence[Diagnosis] = ()
     warnings: Sequence[Notice] = ()
@@ -127,7 +128,7 @@ class Lifecycle:
     def _handed_over(self, old: Intake, new: Intake) -> set[Identity]:
         """Return the objects that move to a peer; one with data may be pruned on the way."""
         gone = {*map(identity_of, old.given)} - {*map(identity_of, new.given)}
-        return {key for key in gone & self.of_peers if key[0] not in _WITH_DATA}
+        return {key for key in gone if key in self.of_peers and key[0] not in _WITH_DATA}
 
     def upgraded(self, objects: Sequence[Object], event: str) -> tuple[Object, ...]:
         """Return the release's objects, which may have been patched, as an upgrade has them."""

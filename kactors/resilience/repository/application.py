@@ -123,6 +123,10 @@ class Application:
         remote = [server for server in given if server and server not in _OWN_CLUSTER]
         return self.lineage[0], self.cluster and self.cluster.entry, str(remote)
 
+    def has_left_cluster_of(self, old: "Application") -> bool:
+        """Return whether it goes to another cluster than before; another folder is no proof."""
+        return (self.destination or ())[1:] != (old.destination or ())[1:]
+
     def comes_from(self, parent: "Application") -> bool:
         """Return whether it is deployed through another one, of this version or the next."""
         return bool(parent.lineage) and self.lineage[: len(parent.lineage)] == parent.lineage

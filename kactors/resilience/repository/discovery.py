@@ -32,7 +32,7 @@ from kactors.scenario.manifest_files import Origin
 #: The codes of the warnings that a rendering lacks objects.
 LEFT_OUT: Final = frozenset({*UNREAD, "part-not-built"})
 #: Flux stops at such a missing object, though the rendering may be the same without it.
-_MISSING: Final = ("source-not-found", "dependency-cycle", "values-not-read")
+_MISSING: Final = ("source-not-found", "values-not-read")
 _OF_CONTENTS: Final = ("path", "components", "patches", "images", "postBuild", "source", "sources")
 _DEPLOYER: Final = re.compile(
     rb"kind\W+(Application|ApplicationSet|HelmRelease)\b|kustomize\.toolkit\.fluxcd\.io/v"
@@ -347,7 +347,7 @@ def _is_parent(manifest: Manifest) -> bool:
 
 
 def _lacking(users: Sequence[Manifest], cluster: Cluster | None) -> Iterator[str]:
-    """Yield the references and dependencies that a cluster does not build, though a file may."""
+    """Yield the cycles, and the references that a cluster does not build, though a file may."""
     if cluster is None:
         return
     for user in users:
@@ -362,3 +362,5 @@ def _lacking(users: Sequence[Manifest], cluster: Cluster | None) -> Iterator[str
                 places = {m.namespace for m in built if (m.obj["kind"], m.name) == (kind, name)}
                 if not (places & {"", namespace} if namespace else places):
                     yield f"the absence of {kind} {name}"
+            if cluster.end_of_cycle(user):
+                yield f"the cycle of {user}"

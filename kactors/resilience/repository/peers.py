@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections import ChainMap
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
@@ -41,7 +42,7 @@ class Peers:
         self._options, self._progress = options, progress
         self.dangling: dict[Application, tuple[Diagnosis, ...]] = {}
         self.unread: dict[Application, str] = {}
-        self.objects: dict[Application, frozenset[Identity]] = {}
+        self.objects: dict[Application, Mapping[Identity, set[str]]] = {}
 
     def follow(
         self,
@@ -55,14 +56,15 @@ class Peers:
 
         Args:
             every: all applications of the new version.
-            changed: those whose inputs differ, each with its old version.
-            removed: those of the old version that are gone.
+            changed: those that do not render as before, each with its old version.
+            removed: those of the old version that are gone, or have left their cluster.
         """
         for cluster in filter(None, dict.fromkeys(a.destination for a in (*changed, *removed))):
             peers = [one for one in every if one.destination == cluster]
             edited = [one for one in peers if one in changed]
             after = self._releases_of({one.name: one for one in edited}, news)
-            if len(after) < len(edited):  # which fails by itself, and may still have everything
+            # One that cannot be read fails by itself, and may still have everything.
+            if not peers or len(after) < len(edited):
                 continue
             before = self._releases_of({a.name: old for a in edited if (old := changed[a])}, olds)
             gone = {old.name: old for old in removed if old.destination == cluster}
@@ -102,7 +104,7 @@ class Peers:
         offered = {name: offered_objects(release) for name, release in after.items()}
         for one in (one for one in peers if one.name in after):
             others = (objects for name, objects in offered.items() if name != one.name)
-            self.objects[one] = frozenset[Identity]().union(*others)
+            self.objects[one] = ChainMap(*others)
             if diagnoses := neighbourhood.dangling_references(one.name):
                 self.dangling[one] = diagnoses
 
@@ -130,4 +132,5 @@ def _mentioned(names: Collection[str], application: Application) -> set[str]:
     shared -= {application.origin.file} - {source.manifest.origin.file}
     texts = [text_of(file) for file in application.paths - shared]
     text = _COMMENT.sub("", "\n".join([*texts, json.dumps(source.manifest.obj, default=str)]))
-    return {name for name in names if has_name(text.replace("\\n", " "), name)}
+    text = text.replace("\\n", " ")
+    return {name for name in names if name in text and has_name(text, name)}

@@ -130,8 +130,10 @@ class Survey:
         pairs, peers = {}, Peers(self.options, self._progress)
         if olds:
             pairs = self._compare_inputs(own, own_old, news, olds)
+            self._compare_renderings(pairs, news, olds)
             changed = {new: pairs.get(new) for new in self._waiting}
-            peers.follow(every, changed, self._surely_removed(news), news, olds)
+            left = [old for new, old in pairs.items() if new.has_left_cluster_of(old)]
+            peers.follow(every, changed, [*self._surely_removed(news), *left], news, olds)
             outside = {old.name: old for old in every_old if old.name not in names}
             for new in (*peers.dangling, *peers.unread):
                 entry = self._entries.get(new) or Entry(new.name, new.origin, Status.NOT_CHECKED)
@@ -226,6 +228,21 @@ class Survey:
                 self._enter_removal(old)
         return pairs
 
+    def _compare_renderings(
+        self, pairs: Mapping[Application, Application], news: Renderings, olds: Renderings
+    ) -> None:
+        """Enter as unchanged what renders as before, although its inputs differ."""
+        for new in self._waiting:
+            if new.source and (old := pairs.get(new)):
+                self._progress(f"comparing the versions of {new.name}")
+                if self._renders_as_before(new, old, news, olds):
+                    changed = listed(comparison.changed_inputs(old, new))
+                    reason = "it renders as before"
+                    if changed:
+                        reason += f" after a change of {changed}"
+                    entry = self._entries[new]
+                    self._entries[new] = attrs.evolve(entry, status=Status.UNCHANGED, reason=reason)
+
     def _enter_removal(self, old: Application, note: str = "") -> None:
         reason = "it is no longer deployed, and no event tests what depends on it"
         reason += f". {note}" * bool(note)
@@ -279,21 +296,12 @@ class Survey:
             return
 
         def among_peers(earlier: Earlier) -> Earlier:
-            return earlier._replace(
-                diagnoses=dangling, of_peers=peers.objects.get(new, frozenset())
-            )
+            return earlier._replace(diagnoses=dangling, of_peers=peers.objects.get(new, {}))
 
         try:
             reading = news.of(new)
             earlier = Earlier(baseline=self._baselines.get(old.name if old else new.name))
             if old and olds:
-                if not dangling and self._renders_as_before(new, reading, old, olds):
-                    changed = listed(comparison.changed_inputs(old, new))
-                    reason = "it renders as before"
-                    if changed:
-                        reason += f" after a change of {changed}"
-                    self._entries[new] = attrs.evolve(entry, status=Status.UNCHANGED, reason=reason)
-                    return
                 earlier = earlier_of(
                     old.name, olds.tree, partial(olds.of, old), self.options,
                     lambda step: self.look(f"{count}: {step}"), earlier.baseline,
@@ -325,7 +333,7 @@ class Survey:
             self._entries[file] = attrs.evolve(self._entries[file], reason=reason, warning=warning)
 
     def _renders_as_before(
-        self, new: Application, reading: Reading, old: Application, olds: Renderings
+        self, new: Application, old: Application, news: Renderings, olds: Renderings
     ) -> bool:
         def again() -> tuple[comparison.Words, comparison.Words]:
             with scratch_folders() as scratch:
@@ -333,7 +341,8 @@ class Survey:
                     words = comparison.words_of(old.read(self.options, scratch))
                 return words, comparison.words_of(new.read(self.options, scratch))
 
-        with suppress(InvalidScenario):  # the check reports why the old one does not render
+        with suppress(KactorsError):  # the check reports why a version does not render
+            reading = news.of(new)
             with olds.tree.entered():
                 before = comparison.words_of(olds.of(old))
             after = comparison.words_of(reading)

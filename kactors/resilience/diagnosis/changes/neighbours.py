@@ -64,9 +64,12 @@ def _offers_of(release: Release) -> dict[Offer, Object]:
     return offers
 
 
-def offered_objects(release: Release) -> set[Identity]:
-    """Return the objects of a release to which others may refer."""
-    return {offer.target for offer in _offers_of(release)}
+def offered_objects(release: Release) -> dict[Identity, set[str]]:
+    """Return the objects of a release to which others may refer, with their keys or ports."""
+    objects: dict[Identity, set[str]] = {}
+    for target, part in _offers_of(release):
+        objects.setdefault(target, set()).update(filter(None, [part]))
+    return objects
 
 
 @attrs.frozen(eq=False, slots=False)
@@ -131,8 +134,10 @@ class Neighbourhood:
         side = Side(self.after[name])
         for use in (*_uses_in(side), *self._calls_of_withdrawn_ports(side.release)):
             provider, whole = self._withdrawn.get(use.offer), Offer(use.offer.target)
-            if not provider or provider.application == name or side.provides(whole.target):
+            if not provider or side.provides(whole.target):
                 continue
+            if provider.application == name and whole in self._withdrawn:
+                continue  # its own check reports what it deletes, but not what it hands over
             # The pods that a binding is for have gone with their application.
             is_binding = use.cause is Cause.PERMISSIONS and whole.target[0] == "ServiceAccount"
             if not is_binding or provider.application in self.after:

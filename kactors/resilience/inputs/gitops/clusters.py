@@ -77,6 +77,21 @@ class Cluster:
                 self._build(part)
         return [manifest for manifest in self.built if manifest.obj["kind"] == kind]
 
+    def end_of_cycle(self, user: Manifest) -> Manifest | None:
+        """Return the object through which the ``dependsOn`` of another one leads back to that."""
+        start = user.namespace, user.name
+        reached, waiting = {start}, [user]
+        for one in waiting:
+            for reference in one.fields().maps("dependsOn"):
+                key = reference.text("namespace") or one.namespace, reference.text("name")
+                if key == start:
+                    return one
+                if key not in reached:
+                    reached.add(key)
+                    others = self.objects_named(user.obj["kind"], key[1])
+                    waiting += [m for m in others if (m.namespace, m.name) == key][:1]
+        return None
+
     def _surveyor(self) -> Flux:
         return Flux(attrs.evolve(self._space, warnings=[]), self, is_surveying=True)
 

@@ -166,26 +166,9 @@ class Flux:
         """Report missing objects and cycles in ``dependsOn``, for which Flux waits forever."""
         for reference in user.fields().maps("dependsOn") if self.cluster else ():
             self._check_source(reference, user, user.obj["kind"])
-        if self.cluster and (last := self._end_of_cycle(self.cluster, user)):
+        if self.cluster and (last := self.cluster.end_of_cycle(user)):
             text = f"{user} depends on itself, through {last}"
             self.space.warnings.append(Notice("dependency-cycle", text, object=user))
-
-    @staticmethod
-    def _end_of_cycle(cluster: "Cluster", user: Manifest) -> Manifest | None:
-        """Return an object that another one depends on, and that depends on that in turn."""
-        reached = {(user.namespace, user.name): user}
-        waiting = [user]
-        for one in waiting:
-            for reference in one.fields().maps("dependsOn"):
-                name = reference.text("name")
-                key = reference.text("namespace") or one.namespace, name
-                if reached.get(key) is user:
-                    return one
-                for other in cluster.objects_named(user.obj["kind"], name):
-                    if (other.namespace, other.name) == key and key not in reached:
-                        reached[key] = other
-                        waiting.append(other)
-        return None
 
     def _check_source(
         self, reference: Fields, user: Manifest, kind: str = "HelmRepository"
