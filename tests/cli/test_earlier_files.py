@@ -188,7 +188,7 @@ def test_an_interrupted_check_keeps_the_files_that_later_commands_read(monkeypat
     monkeypatch.setattr(
         release_command,
         "check_release",
-        lambda path, options, _look, show: check_release(path, options, lambda _: True, show),
+        lambda path, options, _look, *rest: check_release(path, options, lambda _: True, *rest),
     )
 
     done = CliRunner().invoke(main, [*words, "--baseline", "out/baseline.json"])
