@@ -1001,3 +1001,14 @@ def test_a_cycle_fails_that_is_closed_by_a_deployer_of_deployers():
     top = flux_kustomization("top", "top", dependsOn=[{"name": "app"}])
     write({"cluster/all.yaml": [app, top]})
     assert changes()[0] == 1
+
+
+@pytest.mark.parametrize(
+    ("namespace", "others", "status"), [("shop", [], 1), ("shop", Web().objects, 1), ("a", [], 0)]
+)
+def test_the_deletion_of_a_namespace_fails_if_objects_stay_in_it(namespace, others, status):
+    shop = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}
+    settings = SETTINGS | {"metadata": {"name": "settings", "namespace": namespace}}
+    commit_cluster(app=[shop, settings, *others])
+    write({"app/all.yaml": [settings, *others]})
+    assert changes("--event=helm-upgrade")[0] == status

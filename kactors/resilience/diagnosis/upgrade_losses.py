@@ -8,12 +8,12 @@ from collections.abc import Iterator
 from itertools import product
 from typing import Final
 
-from kactors.api.meta import name_of
+from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.plain_text import listed
 from kactors.resilience.diagnosis.deployers import keep_annotation
 from kactors.resilience.inputs.application import roles_of
-from kactors.resilience.inputs.custom_resources import ANY
+from kactors.resilience.inputs.custom_resources import ANY, title_of
 from kactors.resilience.inputs.program_settings import has_name, repository_of
 from kactors.resilience.inputs.release import Identity, Release, Workload, identity_of, template_of
 from kactors.resilience.inputs.stand_ins import needs_of, produced_in
@@ -71,6 +71,7 @@ def losses_between(old: Release, new: Release, event: str) -> Iterator[Diagnosis
         elif key in after and not phases:
             yield from _duplicate_keys(obj, heir, event)
     yield from _still_needed(new, gone, event)
+    yield from _emptied_namespaces(new, gone, event)
     yield from _lost_data(old, new, gone, event)
     yield from _abandoned_claims(old, new, gone, event)
     yield from _taken_volumes(old, new, event)
@@ -104,6 +105,23 @@ def _still_needed(new: Release, gone: Objects, event: str) -> Iterator[Diagnosis
                 workload=user.label, event=event, replaces=OF_ROLLOUTS,
                 effect=f"new pods cannot start{'' if sure else ' unless a program makes it again'}:"
                 f" {lost_kind} {lost_name} {_why_deleted(lost)}", detail=names,
+            )  # fmt: skip
+
+
+def _emptied_namespaces(new: Release, gone: Objects, event: str) -> Iterator[Diagnosis]:
+    """Yield the deleted Namespaces in which the new release has objects, but no workloads."""
+    reported = {*_IMMORTAL, *(user.namespace for user in _lasting(new))}
+    for kind, _, name in gone:
+        if kind != "Namespace" or name in reported:
+            continue
+        within = (obj for obj in new.objects if namespace_of(obj) == name)
+        if contents := [obj for obj in within if not (is_stand_in(obj) or phases_of(obj))]:
+            yield Diagnosis(
+                Severity.BROKEN, Cause.DELETED,
+                f"the upgrade deletes Namespace {name}, and with it "
+                f"{listed(map(title_of, contents))}",
+                contents[0], event=event, detail=f"Namespace {name}",
+                effect=f"all in it is lost: Namespace {name} {_why_deleted(gone[kind, '', name])}",
             )  # fmt: skip
 
 
