@@ -37,9 +37,9 @@ _STYLE: Final = """
 body { max-width: 1280px; } h1 { font-size: 21px; font-weight: 600; overflow-wrap: anywhere; }
 h2 { text-transform: none; letter-spacing: 0; font-size: 14px; }
 .cells { overflow-x: auto; margin-top: 10px; }
-.cells table { width: 100%; min-width: 900px; table-layout: fixed; }
+.cells table { width: 100%; }
 .cells th, .cells td { padding: 2px 8px; text-align: right; white-space: nowrap; }
-.cells tr > :first-child { width: 240px; text-align: left; padding-left: 0; overflow: hidden;
+.cells tr > :first-child { max-width: 240px; text-align: left; padding-left: 0; overflow: hidden;
   text-overflow: ellipsis; }
 .cells td { color: var(--soft); border-left: 3px solid var(--page); }
 .cells td span { display: inline-block; width: 54px; }
