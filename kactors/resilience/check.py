@@ -180,7 +180,7 @@ class Check:
             raise NoWorkloads(
                 f"{self.name} has no Deployment, StatefulSet, DaemonSet or pod that keeps running"
                 + (f", only {listed(kinds)}" if kinds else ": it is empty")
-                + "".join(f"; {sentence}" for sentence in self.ignored)
+                + "".join(f"; {sentence}" for sentence in dict.fromkeys(map(str, self.ignored)))
             )
         return self, intake
 
