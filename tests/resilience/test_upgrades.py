@@ -873,6 +873,29 @@ def test_an_upgrade_deletes_a_namespace_that_has_left_the_release_or_is_one_of_i
     assert without_a_run(in_shop(hook="pre-install").objects) == []
 
 
+def beside_shop(content, **annotations):
+    web = Web()
+    content["metadata"]["namespace"] = "shop"
+    web.objects += [content, plain("Namespace", "shop", **annotations)]
+    return web
+
+
+def test_a_namespace_without_workloads_loses_its_objects_if_each_upgrade_creates_it_anew():
+    old = beside_shop(plain("ConfigMap", "a"))
+    new = beside_shop(plain("ConfigMap", "a"), hook="pre-install,pre-upgrade")
+    assert between(old, new) == between(new, new) == ["broken lost-data"]
+
+
+@pytest.mark.parametrize(
+    ("hook", "diagnoses"),
+    [("pre-install", ["broken deleted-object"]), ("test", [])],
+)
+def test_a_deleted_namespace_takes_the_hooks_along_that_were_left_in_it(hook, diagnoses):
+    old, new = (beside_shop(plain("Secret", "once", hook=hook)) for _ in range(2))
+    new.objects.pop()
+    assert between(old, new) == diagnoses
+
+
 @pytest.mark.slow
 @needs_helm
 @pytest.mark.parametrize(

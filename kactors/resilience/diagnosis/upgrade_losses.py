@@ -38,6 +38,7 @@ from kactors.scenario.script.hooks import (
     is_synced,
     is_upgrade_hook,
     phases_of,
+    stays,
 )
 from kactors.scenario.stand_ins import is_stand_in
 
@@ -62,7 +63,8 @@ def losses_between(old: Release, new: Release, event: str) -> Iterator[Diagnosis
         is_spared = is_kept(obj)
         if "pre-upgrade" in phases and has_data and is_replaced(heir):
             # `_replaced_stores` reports those in use.
-            is_spared = any(key in _needs(workload) for workload in new.workloads)
+            is_needed = any(key in _needs(user) for user in _lasting(new))
+            is_spared = is_needed or bool(_passive_contents(new, heir))
         elif "pre-upgrade" in phases:
             is_spared = is_kept(heir) and not is_deleted_after_success(heir)
         is_left = is_stand_in(obj) or phases_of(obj) or is_spared or key in produced
@@ -108,20 +110,29 @@ def _still_needed(new: Release, gone: Objects, event: str) -> Iterator[Diagnosis
             )  # fmt: skip
 
 
+def _passive_contents(release: Release, store: Object) -> list[Object]:
+    """Return the objects that go with a Namespace, unless pods that keep running are in it, too."""
+    name, in_use = name_of(store), {user.namespace for user in _lasting(release)}
+    if store["kind"] != "Namespace" or name in {*_IMMORTAL, *in_use}:
+        return []
+    return [
+        obj
+        for obj in release.objects
+        if namespace_of(obj) == name and stays(obj) and not is_stand_in(obj)
+        if not (is_upgrade_hook(obj) or obj["kind"] in {"Job", "Pod"})
+    ]
+
+
 def _emptied_namespaces(new: Release, gone: Objects, event: str) -> Iterator[Diagnosis]:
     """Yield the deleted Namespaces in which the new release has objects, but no workloads."""
-    reported = {*_IMMORTAL, *(user.namespace for user in _lasting(new))}
-    for kind, _, name in gone:
-        if kind != "Namespace" or name in reported:
-            continue
-        within = (obj for obj in new.objects if namespace_of(obj) == name)
-        if contents := [obj for obj in within if not (is_stand_in(obj) or phases_of(obj))]:
+    for store in (obj for obj in gone.values() if obj["kind"] == "Namespace"):
+        if contents := _passive_contents(new, store):
             yield Diagnosis(
                 Severity.BROKEN, Cause.DELETED,
-                f"the upgrade deletes Namespace {name}, and with it "
+                f"the upgrade deletes {title_of(store)}, and with it "
                 f"{listed(map(title_of, contents))}",
-                contents[0], event=event, detail=f"Namespace {name}",
-                effect=f"all in it is lost: Namespace {name} {_why_deleted(gone[kind, '', name])}",
+                contents[0], event=event, detail=title_of(store),
+                effect=f"all in it is lost: {title_of(store)} {_why_deleted(store)}",
             )  # fmt: skip
 
 
@@ -340,10 +351,16 @@ def why_recreated(obj: Object) -> str:
 
 
 def _replaced_stores(release: Release, event: str) -> Iterator[Diagnosis]:
-    """Yield the PVCs and Namespaces of workloads that each upgrade creates anew."""
+    """Yield the PVCs and Namespaces in use that each upgrade creates anew."""
     for obj in release.objects:
         if obj["kind"] in _STORES and (reason := why_recreated(obj)):
-            for user in (user for user in release.workloads if identity_of(obj) in _needs(user)):
+            if contents := _passive_contents(release, obj):
+                yield Diagnosis(
+                    Severity.BROKEN, Cause.LOST_DATA,
+                    f"{title_of(obj)}, which holds {listed(map(title_of, contents))}, {reason}",
+                    obj, event=event, effect="all that it contains is lost",
+                )  # fmt: skip
+            for user in (user for user in _lasting(release) if identity_of(obj) in _needs(user)):
                 yield Diagnosis(
                     Severity.BROKEN, Cause.LOST_DATA,
                     f"{obj['kind']} {name_of(obj)} of {user.label} {reason}",
