@@ -14,6 +14,7 @@ from kactors.plain_text import listed
 from kactors.resilience.diagnosis.deployers import keep_annotation
 from kactors.resilience.inputs.application import roles_of
 from kactors.resilience.inputs.custom_resources import ANY, title_of
+from kactors.resilience.inputs.lifecycle import STORES
 from kactors.resilience.inputs.program_settings import has_name, repository_of
 from kactors.resilience.inputs.release import Identity, Release, Workload, identity_of, template_of
 from kactors.resilience.inputs.stand_ins import needs_of, produced_in
@@ -42,7 +43,6 @@ from kactors.scenario.script.hooks import (
 )
 from kactors.scenario.stand_ins import is_stand_in
 
-_STORES: Final = ("PersistentVolumeClaim", "Namespace")
 #: The fields with which a new PVC may get existing data.
 _DATA_SOURCES: Final = ("volumeName", "selector", "dataSource", "dataSourceRef")
 #: The Namespaces whose deletion the API server refuses.
@@ -54,7 +54,7 @@ def losses_between(old: Release, new: Release, event: str) -> Iterator[Diagnosis
     after = {identity_of(obj): obj for obj in new.objects if not is_stand_in(obj)}
     gone, produced = {}, produced_in(new.objects)
     for obj in old.objects:
-        key, has_data = identity_of(obj), obj["kind"] in _STORES
+        key, has_data = identity_of(obj), obj["kind"] in STORES
         heir = after.get(key, obj)
         phases = phases_of(heir)
         # Helm deletes after the pre-upgrade hooks, and a claim that comes back has lost its data.
@@ -353,7 +353,7 @@ def why_recreated(obj: Object) -> str:
 def _replaced_stores(release: Release, event: str) -> Iterator[Diagnosis]:
     """Yield the PVCs and Namespaces in use that each upgrade creates anew."""
     for obj in release.objects:
-        if obj["kind"] in _STORES and (reason := why_recreated(obj)):
+        if obj["kind"] in STORES and (reason := why_recreated(obj)):
             if contents := _passive_contents(release, obj):
                 yield Diagnosis(
                     Severity.BROKEN, Cause.LOST_DATA,

@@ -53,7 +53,8 @@ _REMEDIES: Final = {
     "source-not-found": "add it to the cluster, or correct the reference",
     "dependency-cycle": "remove one of the dependencies",
 }
-_WITH_DATA: Final = ("Namespace", "PersistentVolumeClaim")
+#: The kinds whose deletion loses data.
+STORES: Final = ("Namespace", "PersistentVolumeClaim")
 
 
 @attrs.frozen(eq=False, kw_only=True)
@@ -128,7 +129,7 @@ class Lifecycle:
     def _handed_over(self, old: Intake, new: Intake) -> set[Identity]:
         """Return the objects that move to a peer; one with data may be pruned on the way."""
         gone = {*map(identity_of, old.given)} - {*map(identity_of, new.given)}
-        return {key for key in gone if key in self.of_peers and key[0] not in _WITH_DATA}
+        return {key for key in gone if key in self.of_peers and key[0] not in STORES}
 
     def upgraded(self, objects: Sequence[Object], event: str) -> tuple[Object, ...]:
         """Return the release's objects, which may have been patched, as an upgrade has them."""

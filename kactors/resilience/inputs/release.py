@@ -397,7 +397,7 @@ class Release:
 
     @property
     def has_pods(self) -> bool:
-        """Whether it has pods that keep running."""
+        """Whether the release has a workload with at least one replica."""
         return any(workload.replicas for workload in self.workloads)
 
     def settings_of(self, workload: Workload) -> str:

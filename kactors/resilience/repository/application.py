@@ -115,7 +115,7 @@ class Application:
 
     @property
     def destination(self) -> tuple[object, ...] | None:
-        """What it has in common with all applications of its cluster; None if that is unknown."""
+        """The key of its cluster: root folder, entry point and remote server; None if unknown."""
         if not (self.is_deployed and isinstance(self.source, Deployed)):
             return None
         paths = ("destination", "server"), ("destination", "name"), ("kubeConfig",)

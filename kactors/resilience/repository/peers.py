@@ -27,7 +27,7 @@ _COMMENT: Final = re.compile(r"(?m)^\s*#.*")
 
 
 class Peers:
-    """What a change means for applications, given the others in their clusters.
+    """The references between the applications of each cluster, before and after a change.
 
     Args:
         options: those of the command.
@@ -40,6 +40,7 @@ class Peers:
 
     def __init__(self, options: Mapping[str, Any], progress: Callable[[str], None]) -> None:
         self._options, self._progress = options, progress
+        self._table = read_table(options["custom_resources"])
         self.dangling: dict[Application, tuple[Diagnosis, ...]] = {}
         self.unread: dict[Application, str] = {}
         self.objects: dict[Application, Mapping[Identity, set[str]]] = {}
@@ -118,7 +119,7 @@ class Peers:
                 minor=minor_of(self._options["kubernetes"] or DEFAULT_RELEASE),
                 is_chart=True,
                 deployer=reading.options.deployer,
-                table=read_table(self._options["custom_resources"]),
+                table=self._table,
             ).release
 
 

@@ -143,13 +143,14 @@ class Survey:
                     pairs[new] = outside[new.name]
         waiting = self._waiting
         for number, new in enumerate(waiting, 1):
-            self._settle(new, pairs.get(new), (news, olds), peers, f"{number} of {len(waiting)}")
+            self._settle(new, pairs.get(new), news, olds, peers, f"{number} of {len(waiting)}")
         self._doubt_removals(every, pairs)
         if olds:
             self._name_lost_data(pairs, olds)
-        for name in () if olds else sorted(self._baselines.keys() - {one.name for one in every}):
-            text = f"{name} of the baseline is no longer deployed, or has another name"
-            self._warnings.append(Notice("application-removed", text, application=name))
+        else:
+            for name in sorted(self._baselines.keys() - {one.name for one in every}):
+                text = f"{name} of the baseline is no longer deployed, or has another name"
+                self._warnings.append(Notice("application-removed", text, application=name))
 
     @property
     def _waiting(self) -> list[Application]:
@@ -284,13 +285,14 @@ class Survey:
         self,
         new: Application,
         old: Application | None,
-        renderings: tuple[Renderings, Renderings | None],
+        news: Renderings,
+        olds: Renderings | None,
         peers: Peers,
         count: str,
     ) -> None:
         """Give an application its status."""
         self._progress(f"{count}: {new.name}")
-        entry, (news, olds), dangling = self._entries[new], renderings, peers.dangling.get(new, ())
+        entry, dangling = self._entries[new], peers.dangling.get(new, ())
         if new.source is None:
             self._settle_file(new)
             return

@@ -172,6 +172,7 @@ class Neighbourhood:
 
     def _misled(self, name: str) -> Iterator[tuple[_Use, str, str]]:
         """Yield the new uses that the objects of others contradict, like `_lost`."""
+        former = [offer.target for offer in sorted(self._old_offers_used_by(name))]
         for use in self._added_uses(name):
             offer, (kind, namespace, target) = use.offer, use.offer.target
             is_settled = offer in self._offers or offer in self._withdrawn
@@ -182,7 +183,6 @@ class Neighbourhood:
                     clause = f", which it lacks in the application {provider.application}"
                     yield use, clause, f"add it to {provider.application}, or change the reference"
                 continue
-            former = (one.target for one in sorted(self._old_offers_used_by(name)))
             for meant in (t for t in former if t[0] == kind == "Service" and t[2] == target):
                 if provider := self._offers.get(Offer(meant)):
                     yield (
