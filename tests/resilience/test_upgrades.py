@@ -896,6 +896,18 @@ def test_a_deleted_namespace_takes_the_hooks_along_that_were_left_in_it(hook, di
     assert between(old, new) == diagnoses
 
 
+@pytest.mark.parametrize(
+    ("annotations", "count"), [({}, 1), ({"hook": "pre-install"}, 0)], ids=["ordinary", "hook"]
+)
+def test_a_job_is_lost_with_its_namespace_unless_it_is_a_finished_hook(annotations, count):
+    old, new = Web(), Web()
+    for web in (old, new):
+        add_job(web, "import", **annotations)
+        web.objects[-1]["metadata"]["namespace"] = "shop"
+    old.objects.append(plain("Namespace", "shop"))
+    assert between(old, new).count("broken deleted-object") == count
+
+
 @pytest.mark.slow
 @needs_helm
 @pytest.mark.parametrize(

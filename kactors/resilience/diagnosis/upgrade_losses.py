@@ -119,7 +119,8 @@ def _passive_contents(release: Release, store: Object) -> list[Object]:
         obj
         for obj in release.objects
         if namespace_of(obj) == name and stays(obj) and not is_stand_in(obj)
-        if not (is_upgrade_hook(obj) or obj["kind"] in {"Job", "Pod"})
+        if not is_upgrade_hook(obj)
+        if not (phases_of(obj) and obj["kind"] in {"Job", "Pod"})  # such a hook has finished
     ]
 
 
