@@ -141,11 +141,9 @@ def why(pod: str, namespace: str, data: Path) -> None:
       kactors play why web
       kactors play why ledger-0 -n shop
     """
-    from kactors.cli.scenarios import show_explanations
-    from kactors.scenario.why.pods import explanation_of
-
     reply = ask(data, "why", name=pod, namespace=namespace or "default")
-    show_explanations(map(explanation_of, reply["pods"]))
+    for line in reply["lines"]:
+        echo(line)
     if reply["conclusion"]:
         echo(f"The scheduler: {reply['conclusion']}")
 

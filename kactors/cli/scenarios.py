@@ -19,14 +19,11 @@ from kactors.safe_output import printable, replace_file, warns_unwritten, write_
 from kactors.signals import interrupts
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from kactors.evidence.trace import Recorder
     from kactors.scenario.loader import LoadedScenario
     from kactors.scenario.runner.outcome import Outcome
     from kactors.scenario.runner.run import Options
     from kactors.scenario.runner.run_environment import RunEnvironment
-    from kactors.scenario.why.pods import Explanation
     from kactors.search.failure_files import FailureFiles
 
 #: Exit statuses: something did not hold, the command was interrupted before it knew, ...
@@ -158,13 +155,6 @@ def show(outcome: Outcome) -> None:
     from kactors.scenario.report.terminal import outcome_lines
 
     echo("\n".join(outcome_lines(outcome)))
-
-
-def show_explanations(explanations: Iterable[Explanation]) -> None:
-    """Print explanations of pods with their causes."""
-    for explanation in explanations:
-        for line in explanation.lines():
-            echo(line)
 
 
 def write_report(outcome: Outcome, file: IO[str] | None) -> None:

@@ -8,7 +8,7 @@ import click
 
 from kactors.cli.detail import at_detail, detail_options
 from kactors.cli.options import json_option, replay_seed_option
-from kactors.cli.output import warn
+from kactors.cli.output import echo, warn
 from kactors.cli.scenarios import (
     BROKEN,
     INCONCLUSIVE,
@@ -16,7 +16,6 @@ from kactors.cli.scenarios import (
     images_option,
     keep_going_option,
     run_with_progress,
-    show_explanations,
 )
 from kactors.safe_output import is_stdout, write_json
 
@@ -44,9 +43,9 @@ def why(
 ) -> None:
     """Explain why a pod ended, was restarted or did not start.
 
-    The command repeats a run, and shows the chain of causes from a fault or a command to the pod.
-    POD is the name of a pod, or of its Deployment, StatefulSet or other owner. Write
-    NAMESPACE/NAME for one outside the default namespace.
+    The command repeats a run, and shows the trigger, what keeps the pod from recovering, and the
+    field to change. POD is the name of a pod, or of its Deployment, StatefulSet or other owner.
+    Write NAMESPACE/NAME for one outside the default namespace.
 
     Examples:
       kactors why zone-loss web --seed 7
@@ -59,6 +58,7 @@ def why(
     """
     from kactors.scenario.replaying import Repetition
     from kactors.scenario.runner.run import Options
+    from kactors.scenario.why.pods import fate_lines
 
     with broken_files_end(context):
         repetition = Repetition.named(source, images)
@@ -75,11 +75,13 @@ def why(
         "scenario": outcome.scenario.name,
         "seed": outcome.seed,
         "detail": outcome.detail,
-        "pods": [explanation.as_json() for explanation in outcome.explanations],
+        "pods": [fate.as_json() for fate in outcome.explanations],
+        "explanation": outcome.explanation.as_json(),
     }
     write_json(document, json_file)
     if not is_stdout(json_file):
-        show_explanations(outcome.explanations)
+        for line in fate_lines(outcome.explanations, outcome.explanation):
+            echo(line)
     if outcome.interrupted:
         context.exit(INCONCLUSIVE)
-    context.exit(0 if all(explanation.known for explanation in outcome.explanations) else BROKEN)
+    context.exit(0 if all(fate.known for fate in outcome.explanations) else BROKEN)

@@ -8,6 +8,7 @@ import attrs
 from kactors import classes
 from kactors.actors.supervision import above, at_least
 from kactors.api.features import MINOR
+from kactors.api.requests import ApiRequest
 from kactors.client.balancer import PING_SECONDS, is_never_down
 from kactors.transport.envelope import Address
 
@@ -69,6 +70,8 @@ class ClientConfig:
             modify objects can turn this off to save time. Objects in informers' caches are always
             shared.
         divert_events: takes the Events that a component records, which are then not written.
+        on_event: called with each Event that a component records, whether or not it gets stored.
+        on_write: called with each request that writes, before it is sent.
         client_go: whether to recover as slowly as client-go: stay with a silent replica for up to
             45 s, give up a call that all replicas refuse, and back off from a refused watch for up
             to a minute. Otherwise calls are retried until their timeout, and watches resume soon.
@@ -92,6 +95,8 @@ class ClientConfig:
     burst: int = attrs.field(default=30, validator=at_least(1))
     own_copies: bool = True
     divert_events: Callable[[dict[str, Any]], None] | None = attrs.field(default=None, repr=False)
+    on_event: Callable[[dict[str, Any]], None] | None = attrs.field(default=None, repr=False)
+    on_write: Callable[[ApiRequest], None] | None = attrs.field(default=None, repr=False)
     client_go: bool = False
     is_down: Callable[[str], bool] = attrs.field(default=is_never_down, repr=False)
     minor: int = MINOR

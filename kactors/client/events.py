@@ -199,6 +199,7 @@ class EventRecorder:
         self._events = client.resource("events")
         self._component = component
         self._divert = client.session.config.divert_events
+        self._on_event = client.session.config.on_event
         self._random = client.session.requester.random("events", component)
         self._correlator = EventCorrelator()
         self._waiting_max = waiting_max
@@ -270,7 +271,7 @@ class EventRecorder:
         now = format_time(wall_ns)
         namespace = namespace_of(about) or "default"
         name = f"{name_of(about)}.{self._last_ns:x}"
-        return {
+        event = {
             "apiVersion": "v1",
             "kind": "Event",
             "metadata": {"name": name, "namespace": namespace},
@@ -285,6 +286,9 @@ class EventRecorder:
             "reportingComponent": self._component,
             "reportingInstance": current_host().name,
         }
+        if self._on_event is not None:
+            self._on_event(event)
+        return event
 
     async def _write_together(self, events: list[Correlated]) -> list[Correlated]:
         """Create the new events with one request; return those that remain to be written."""

@@ -14,6 +14,7 @@ from kactors.api.codec import decode
 from kactors.api.meta import labels_of, uid_of
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.registry import REGISTRY
+from kactors.api.requests import ApiRequest
 from kactors.apiserver.server import ApiServer
 from kactors.apiserver.storage import key_of, namespace_prefix, prefix_of
 from kactors.client.informer import HasInformers, SharedInformerFactory
@@ -27,6 +28,7 @@ from kactors.etcd.server.store import Store
 from kactors.node.machine import Life, NodeMachine
 from kactors.node.proxy.dataplane import Connection
 from kactors.node.proxy.table import ServiceTable
+from kactors.node.runtime.cri import ContainerStatus
 
 ActorT = TypeVar("ActorT", bound=Actor)
 
@@ -97,6 +99,8 @@ class Observer:
 
     Attributes:
         on_made: called with each actor when it is made, before it starts, and with its host.
+        on_write: called with a step, or the owner of a fault, and each write that it requests.
+        on_kill: called with the owner of a fault, and each container that it ends.
     """
 
     def __init__(self, world: World) -> None:
@@ -109,6 +113,13 @@ class Observer:
         self._machines: dict[str, NodeMachine] = {}
         self._committed = _CommittedState()
         self.on_made: list[Callable[[str, Actor], None]] = [self._committed.follow]
+        self.on_write: list[Callable[[Any, ApiRequest], None]] = []
+        self.on_kill: list[Callable[[str, ContainerStatus], None]] = []
+
+    def note_write(self, origin: Any, request: ApiRequest) -> None:
+        """Tell the listeners that a step or a fault requests a write."""
+        for listener in self.on_write:
+            listener(origin, request)
 
     def observed(self, host: str, plan: ActorPlan) -> Callable[[], Actor]:
         """Wrap the factory of a plan, so that the observer knows each actor."""

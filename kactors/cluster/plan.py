@@ -95,6 +95,7 @@ class Blueprint:
         addons: further objects that are to be there.
         tokens: the tokens of programs on simulated hosts, by host, for those whose clients send
             none.
+        on_event: called with each Event when a component records it, stored or not.
         on_unstored_event: called with each Event that a lean topology keeps out of the store.
         spared_nodes: the nodes that no fault will strike. To save time they send no heartbeats,
             and count as alive. Nodes can be added during a run, but not removed.
@@ -117,6 +118,7 @@ class Blueprint:
     store: VolumeStore = attrs.field(factory=VolumeStore, eq=False)
     runtime_of: Callable[[str], MakeRuntime] = attrs.field(default=lambda _: simulated, eq=False)
     tokens: dict[str, str] = attrs.field(factory=dict, eq=False, kw_only=True)
+    on_event: list[Callable[[Object], None]] = attrs.field(factory=list, eq=False, kw_only=True)
     on_unstored_event: list[Callable[[Object], None]] = attrs.field(
         factory=list, eq=False, kw_only=True
     )
@@ -147,7 +149,9 @@ class Blueprint:
         if limit is None:
             return config
         divert = self._pass_on_event if self.topology.lean else None
-        config = attrs.evolve(config, own_copies=False, divert_events=divert)
+        config = attrs.evolve(
+            config, own_copies=False, divert_events=divert, on_event=self._note_event
+        )
         if "qps" in self.topology.knobs_of("client"):
             return config
         return attrs.evolve(config, qps=limit.qps, burst=limit.burst)
@@ -163,6 +167,10 @@ class Blueprint:
         if not self.has_upstream_delays:
             return {}
         return {"client_go": True, "is_down": self.is_down, "minor": self.topology.minor}
+
+    def _note_event(self, event: Object) -> None:
+        for listener in self.on_event:
+            listener(event)
 
     def _pass_on_event(self, event: Object) -> None:
         for listener in self.on_unstored_event:

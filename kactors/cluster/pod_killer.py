@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 from kactors.actors.world_host import WorldHost
@@ -14,6 +15,7 @@ from kactors.cluster.errors import NotReady
 from kactors.cluster.observer import Observer
 from kactors.cluster.pod_query import PodQuery
 from kactors.faults.services import DeletePods, KillContainers, KillProcess, OutOfMemory
+from kactors.node.runtime.cri import ContainerStatus
 from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.runtime import sleep
 
@@ -37,10 +39,10 @@ class PodKiller:
 
     Args:
         observer: finds the cluster's pods and containers.
-        connect: returns a client on that host.
+        connect: returns a client on that host, given fields of its configuration.
     """
 
-    def __init__(self, host: WorldHost, observer: Observer, connect: Callable[[], Client]) -> None:
+    def __init__(self, host: WorldHost, observer: Observer, connect: Callable[..., Client]) -> None:
         self._host = host
         self._observer = observer
         self._connect = connect
@@ -75,7 +77,7 @@ class PodKiller:
     async def _delete(self, owner: str, pods: list[Object], grace: float | None) -> None:
         """Delete pods through the API."""
         options = None if grace is None else {"gracePeriodSeconds": round(grace)}
-        client = self._connect()
+        client = self._connect(on_write=partial(self._observer.note_write, owner))
         for pod in pods:
             with suppress(ApiError, ClientError):  # it may be gone, or the apiservers
                 await client.resource("pods").delete(
@@ -86,27 +88,32 @@ class PodKiller:
     async def _kill(self, owner: str, names: Mapping[str, str]) -> None:
         """Kill the pods' containers again and again while the fault is active."""
         while owner in self._active:
-            for runtime, container_id in self._running(names):
-                runtime.kill_container(container_id)
-                self._felt[owner] = None
+            for runtime, container in self._running(names):
+                self._note_kill(owner, container)
+                runtime.kill_container(container.id)
             await sleep(_LOOK_S)
 
     async def _strike_once(
         self, owner: str, names: Mapping[str, str], fault: KillProcess | OutOfMemory
     ) -> None:
-        def note_felt() -> None:
-            self._felt[owner] = None
-
-        for runtime, container_id in self._running(names):
+        for runtime, container in self._running(names):
+            note_kill = partial(self._note_kill, owner, container)
             if isinstance(fault, KillProcess):
-                runtime.signal_process(container_id, fault.process, fault.signal, note_felt)
+                runtime.signal_process(container.id, fault.process, fault.signal, note_kill)
             else:
-                runtime.kill_container(container_id, "OOMKilled")
-                note_felt()
+                runtime.kill_container(container.id, "OOMKilled")
+                note_kill()
 
-    def _running(self, names: Mapping[str, str]) -> Iterator[tuple[SimulatedRuntime, str]]:
+    def _note_kill(self, owner: str, container: ContainerStatus) -> None:
+        self._felt[owner] = None
+        for listener in self._observer.on_kill:
+            listener(owner, container)
+
+    def _running(
+        self, names: Mapping[str, str]
+    ) -> Iterator[tuple[SimulatedRuntime, ContainerStatus]]:
         """Yield running containers with their runtimes, given a name or "" for each pod's UID."""
         for _, life in self._observer.lives():
             for container in life.runtime.containers():
                 if container.running and names.get(container.pod_uid) in {"", container.name}:
-                    yield life.runtime, container.id
+                    yield life.runtime, container

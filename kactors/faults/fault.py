@@ -187,6 +187,11 @@ class Effect(Generic[FaultT]):
         self._overlaps = overlaps
         self._felt = False
 
+    @property
+    def owner(self) -> str:
+        """The name of this fault in its world."""
+        return self._owner
+
     def begin(self) -> bool:
         """Begin the effect; return False if its target does not exist."""
         raise NotImplementedError

@@ -76,12 +76,16 @@ class FiredFault:
         began_ns: true time.
         ended_ns: true time; nothing while it lasts, or if it was left broken for good.
         felt: whether it has affected anything so far.
+        planned: the fault as in the plan.
+        owner: the name under which its effects are known.
     """
 
     fault: Fault
     began_ns: int
     ended_ns: int | None
     felt: bool
+    planned: Fault | None = attrs.field(default=None, eq=False, repr=False)
+    owner: str = attrs.field(default="", eq=False, repr=False)
 
 
 @classes.frozen
@@ -367,7 +371,14 @@ class Injector:
     def spans(self) -> tuple[FiredFault, ...]:
         """Return the periods of the faults that have fired, in the order of the plan."""
         return tuple(
-            FiredFault(course.fired, course.began_ns, course.ended_ns, course.effect.felt())
+            FiredFault(
+                course.fired,
+                course.began_ns,
+                course.ended_ns,
+                course.effect.felt(),
+                course.of_zone or course.fault,
+                course.effect.owner,
+            )
             for course in self._courses
             if course.fired is not None and course.effect is not None
         )

@@ -170,7 +170,7 @@ class NodeRouter:
             return True
         ends = (packet.source_ip, packet.ip)
         own_ip, peer_ip = ends if direction == EGRESS else reversed(ends)
-        return agent.permits(direction, own_ip, peer_ip, packet.port, packet.protocol)
+        return not agent.forbidding_now(direction, own_ip, peer_ip, packet.port, packet.protocol)
 
     def lookup(self, source: TcpStack, name: str) -> list[str]:
         """See `Router.lookup`; a running DNS server answers, if possible a reachable one."""

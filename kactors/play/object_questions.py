@@ -11,7 +11,7 @@ from kactors.errors import KactorsError
 from kactors.play.errors import CannotPlay
 from kactors.play.history import ChangeHistory
 from kactors.play.picture import event_row, pod_state
-from kactors.scenario.why.pods import explain
+from kactors.scenario.why.pods import explain, fate_lines
 from kactors.scenario.why.records import Records
 from kactors.whatif.cluster import DumpedCluster
 from kactors.wire.yaml_writer import yaml_text
@@ -117,8 +117,9 @@ class ObjectQuestions:
         Raises:
             NoSuchPod: the run had no such pod.
         """
-        pods = [explanation.as_json() for explanation in explain(self._records, name, namespace)]
-        answer = {"conclusion": "", "rows": [], "pods": pods}
+        fates = explain(self._records, name, namespace)
+        pods, lines = [fate.as_json() for fate in fates], list(fate_lines(fates))
+        answer = {"conclusion": "", "rows": [], "pods": pods, "lines": lines}
         pod = self._truth.objects("pods").get((namespace, name))
         if pod is None or (pod.get("spec") or {}).get("nodeName"):
             return answer

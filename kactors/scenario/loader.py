@@ -27,6 +27,7 @@ from kactors.evidence.notice import Notice
 from kactors.runtime.user_modules import run_as_module
 from kactors.scenario.errors import BrokenFile, InvalidScenario
 from kactors.scenario.manifest_files import UnrepeatableChart
+from kactors.scenario.places import Places, collected_definitions
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import find_scenario
 from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
@@ -174,9 +175,12 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
     Raises:
         BrokenFile: the file cannot be read, or contains no valid scenario.
     """
-    with warnings.catch_warnings(record=True) as caught:
+    with warnings.catch_warnings(record=True) as caught, collected_definitions() as definitions:
         warnings.simplefilter("always", UnrepeatableChart)
         loaded = _load(path, images, text)
+    python = None if loaded.description is not None else (split_selector(path)[0], loaded.source)
+    places = Places(tuple(definitions), python)
+    loaded = attrs.evolve(loaded, scenario=attrs.evolve(loaded.scenario, places=places))
     if loaded.seed is not None:
         loaded = attrs.evolve(loaded, scenario=loaded.scenario.as_saved(loaded.seed))
     own = [one.message.args[0] for one in caught if isinstance(one.message, UnrepeatableChart)]

@@ -24,6 +24,7 @@ from kactors.scenario.manifest_rendering import (
     is_chart,
     without_messages,
 )
+from kactors.scenario.places import Definition, note_definition
 
 if TYPE_CHECKING:
     from kactors.api.manifest_folders import FolderContents
@@ -72,10 +73,13 @@ def manifests(
         source = read_source(path, options)
         # A scenario is about a new cluster, so it does not matter what the user's one has.
         warn_ignored(path, [one for one in source.ignored if one.code != "chart-lookup"])
-        if not chart_at(path):
-            objects += source.objects
+        is_rendered = chart_at(path) is not None
+        for obj in source.objects:
+            objects.append(in_release(obj, namespace) if is_rendered else obj)
+            if origin := origin_in(source.origins, obj):
+                note_definition(Definition(objects[-1], *origin))
+        if not is_rendered:
             continue
-        objects += (in_release(obj, namespace) for obj in source.objects)
         again = read_source(path, attrs.evolve(options, earlier=None if upgrade else source))
         if again.objects != source.objects:
             text = (

@@ -39,6 +39,7 @@ from kactors.scenario.clients import ApiClients, Calls
 from kactors.scenario.detail import at_needed_detail, with_drawn_knobs
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.load.kinds import Listers, Load, Watchers, Writers
+from kactors.scenario.places import Places
 from kactors.scenario.script.etcd_steps import AnyStep
 from kactors.scenario.script.steps import Apply, object_tuple, step_text
 from kactors.scenario.size_limits import check_sizes
@@ -179,6 +180,7 @@ class Scenario:
         exact_because: why the run is exact although ``fast`` was asked for; `drawn` sets it.
         replaced_zones: the zones that steps, calls or goals have named in a cluster that can grow;
             `drawn` sets it when it replaces them by their initial nodes.
+        places: the files and lines of its parts; it is set when a file is loaded.
 
     Raises:
         InvalidScenario: the scenario is contradictory or too large, or names an unknown host.
@@ -220,6 +222,7 @@ class Scenario:
     is_drawn: bool = attrs.field(default=False, repr=False, eq=False)
     exact_because: str = attrs.field(default="", repr=False, eq=False)
     replaced_zones: tuple[str, ...] = attrs.field(default=(), repr=False, eq=False)
+    places: Places = attrs.field(factory=Places, repr=False, eq=False)
 
     def __attrs_post_init__(self) -> None:
         self._check_kinds()

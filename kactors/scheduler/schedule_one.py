@@ -46,6 +46,8 @@ NOTE_BYTES_MAX: Final = 1024
 _PREEMPTED_AT_PERMIT: Final = Status(Code.ERROR, ("waiting on permit for pod: preempted",))
 _REJECTED_AT_PERMIT: Final = Status(Code.UNSCHEDULABLE, ("preempted",), DefaultPreemption.name)
 
+UnschedulableListener = Callable[[Framework, CycleState, FitError], None]
+
 
 @record
 class SchedulingAttempt:
@@ -85,6 +87,7 @@ class ScheduleOne:
         waiting: pods that Permit plugins let wait.
         in_pre_bind: by UID, a function that cancels the effects of a pod's PreBind plugins. The
             code that executes them keeps it here meanwhile, and reports to `pre_bind_cancelled`.
+        on_unschedulable: called when no node takes a pod, with the state of that cycle.
     """
 
     def __init__(
@@ -99,6 +102,7 @@ class ScheduleOne:
     ) -> None:
         self.waiting = WaitingPods()
         self.in_pre_bind: dict[str, Callable[[], None]] = {}
+        self.on_unschedulable: list[UnschedulableListener] = []
         self._cache = cache
         self._queue = queue
         self._nominator = nominator
@@ -371,6 +375,8 @@ class ScheduleOne:
         self, framework: Framework, state: CycleState, pod: PodInfo, error: FitError
     ) -> _Failure:
         """Run the PostFilter plugins for a pod without a feasible node."""
+        for listener in self.on_unschedulable:
+            listener(framework, state, error)
         result = _without_post_filters(framework, error)
         if result is None:
             try:

@@ -49,7 +49,7 @@ from kactors.scheduler.effects import Effect, EvictPod
 from kactors.scheduler.errors import NotReady
 from kactors.scheduler.extenders import ExtenderClient, ExtenderFailed
 from kactors.scheduler.pod_info import volumes_of
-from kactors.scheduler.schedule_one import SchedulingAttempt
+from kactors.scheduler.schedule_one import SchedulingAttempt, UnschedulableListener
 from kactors.transport.streams import network_of
 from kactors.wire import message
 
@@ -209,6 +209,7 @@ class Scheduler(Actor):
     Attributes:
         core: the cache, the queue and the scheduling cycle; a new one after each term.
         informers: feed the core with objects.
+        on_unschedulable: as in `ScheduleOne`, for the cores of all terms.
         recorder: writes the events, beside the bindings.
     """
 
@@ -222,6 +223,7 @@ class Scheduler(Actor):
     recorder: EventRecorder
 
     def __init__(self, context: SchedulerContext) -> None:
+        self.on_unschedulable: list[UnschedulableListener] = []
         self._context = context
         self._state = "waiting for caches"
         self._tally = _Tally()
@@ -329,7 +331,9 @@ class Scheduler(Actor):
     def _new_core(self) -> SchedulerCore:
         self._terms += 1
         seed = self.random("scheduler", self._terms).getrandbits(63)
-        return self._context.new_core(self._context.scheduler, seed)
+        core = self._context.new_core(self._context.scheduler, seed)
+        core.cycles.on_unschedulable = self.on_unschedulable
+        return core
 
     def _begin_anew(self) -> None:
         """Read all objects again, to discard the assumptions of an earlier term as leader."""

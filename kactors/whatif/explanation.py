@@ -17,7 +17,6 @@ from kactors.controllers.node_lifecycle.decisions import UNSCHEDULABLE
 from kactors.plain_text import listed
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.framework.cycle_state import CycleState
-from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import Status
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
@@ -82,7 +81,8 @@ def explain(core: SchedulerCore, pod: Object) -> list[NodeVerdict]:
             feasible.append(node)
         else:
             first = status.plugin, status.message
-            objections = tuple(_objections(framework, state, info, node)) or (first,)
+            rejections = framework.rejections(state, info, node)
+            objections = tuple((one.plugin, one.message) for one in rejections) or (first,)
             refused.append(NodeVerdict(node.name, None, {}, *first, objections))
     scores = framework.scores_by_plugin(state, info, feasible) if feasible else {}
     verdicts = []
@@ -90,17 +90,6 @@ def explain(core: SchedulerCore, pod: Object) -> list[NodeVerdict]:
         own = {name: values[index] for name, values in scores.items()}
         verdicts.append(NodeVerdict(node.name, sum(own.values()), own))
     return [*sorted(verdicts, key=lambda verdict: -(verdict.total or 0)), *refused]
-
-
-def _objections(
-    framework: Framework, state: CycleState, pod: PodInfo, node: NodeInfo
-) -> Iterator[tuple[str, str]]:
-    """Yield the rejections of all filters; a scheduling cycle would end at the first."""
-    for plugin in framework.plugins.filter:
-        if plugin.name not in state.skip_filter:
-            status = plugin.filter(state, pod, node)
-            if status is not None:
-                yield plugin.name, status.message
 
 
 def explained(cluster: DumpedCluster, chosen: Object) -> Table:

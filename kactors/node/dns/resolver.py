@@ -12,6 +12,7 @@ from kactors.api.names import is_ip
 from kactors.node.dns.records import DnsAnswer, DnsQuery, address_type
 from kactors.node.errors import ConnectionFailed, ConnectionRefused, LookupFailed, NoSuchName
 from kactors.node.proxy.dataplane import Attempt, Connection, DataPlane
+from kactors.node.proxy.obstacle import Stop
 from kactors.runtime import Random, current_time
 
 DNS_PORT: Final = 53
@@ -142,8 +143,10 @@ class Resolver:
                     raise LookupFailed(f"{connection.ip} answers, but is no DNS server")
                 question = DnsQuery(name, kind)
                 answer = await self._requester.request(server, question, timeout=conf.timeout)
+                attempt.dns_host = server.host
                 if answer.rcode != "SERVFAIL":
                     return answer
+                attempt.note(Stop.DNS_NOT_SYNCED)
                 problem = LookupFailed(f"{connection.ip} knows nothing yet (SERVFAIL)")
             except (ConnectionFailed, RequestError) as error:
                 problem = error

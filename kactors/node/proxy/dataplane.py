@@ -8,7 +8,7 @@ counted here.
 
 from collections.abc import Mapping
 from ipaddress import ip_network
-from typing import Final, Protocol, TypeVar, runtime_checkable
+from typing import Any, Final, Protocol, TypeVar, runtime_checkable
 
 from kactors import classes
 from kactors.actors.errors import RequestError, ResetError
@@ -19,6 +19,7 @@ from kactors.node.errors import ConnectionRefused, ConnectionTimedOut
 from kactors.node.machine import Life
 from kactors.node.proxy.endpoint import Endpoint
 from kactors.node.proxy.network_policy import EGRESS
+from kactors.node.proxy.obstacle import Obstacle, Stop
 from kactors.node.proxy.routing import Destination, Verdict, route
 from kactors.runtime import Random, current_time, sleep
 from kactors.runtime.probes import declare, sometimes
@@ -112,6 +113,7 @@ class Connected:
         started_ns, port: the start of that container, and the port at which it listens.
         is_datagram: whether it answers by UDP, so that a lost answer is not repeated.
         service, meant_uid: those of the `Connection` over which it was forwarded, if it was.
+        obstacle: why the node has not connected it. A real client would not learn that.
     """
 
     outcome: Outcome
@@ -126,6 +128,7 @@ class Connected:
     is_datagram: bool = False
     service: str = ""
     meant_uid: str = ""
+    obstacle: Obstacle | None = None
 
 
 @message("node.connect")
@@ -155,18 +158,7 @@ NETWORK_ACTOR: Final = "network"
 """The name under which each node's network is reached."""
 
 
-POD_NETWORK_FAULT: Final = "packets were lost or delayed in a pod's network"
-"""The problem of an `Attempt` that has met a fault such as `PodLoss`."""
-
-CONNECTION_RESET: Final = "the connection was reset"
-"""The problem of an `Attempt` that was under way during a `Reset`."""
-
-
-class NoAnswer(str):
-    """The problem of an `Attempt` whose packet was sent, and got no answer for no known reason."""
-
-    __slots__ = ()
-
+_POD_NETWORK_FAULT: Final = "packets were lost or delayed in a pod's network"
 
 _MISROUTED = "dataplane: a stale table sent a connection to another pod than was meant"
 declare(_MISROUTED)
@@ -202,13 +194,23 @@ class Attempt:
         addresses: the addresses of the name; empty during the lookup.
         destination: the destination of the latest packet; None before that.
         host: the host for which that packet was intended; empty if there is no route.
-        problem: the reason why it was not sent or not answered, if known.
+        dns_host: the host of the DNS server that has answered, if one has.
+        obstacle: what stops the latest packet. It is noted before each wait, because the caller's
+            own deadline may end that.
+        problem: why a connected pod has not served a page.
     """
 
     addresses: tuple[str, ...] = ()
     destination: Destination | None = None
     host: str = ""
+    dns_host: str = ""
+    obstacle: Obstacle | None = None
     problem: str = ""
+
+    def note(self, stop: Stop, **fields: Any) -> None:
+        """Record what stops the latest packet, with further fields of its `Obstacle`."""
+        assert self.obstacle is not None, "a packet has a destination before it is stopped"
+        self.obstacle = evolve(self.obstacle, stop=stop, **fields)
 
 
 class DataPlane:
@@ -294,34 +296,53 @@ class DataPlane:
             tracked=tracked,
         )
         attempt = attempt or Attempt()
-        attempt.destination, attempt.host, attempt.problem = destination, "", ""
+        self._begin_hop(attempt, destination, source_ip, is_external=not local)
         endpoint = join_endpoint(ip, port)
         match destination.verdict:
             case Verdict.REJECT:
+                attempt.note(Stop.NO_ENDPOINT)
                 self.count("refused")
                 raise ConnectionRefused(f"{endpoint}: {destination.service} has no endpoints")
             case Verdict.DROP:
-                attempt.problem = "the Service drops it at this node"
-                return await self._time_out(endpoint, attempt.problem, until)
+                is_guarded = destination.is_guarded
+                attempt.note(Stop.SOURCE_RANGES if is_guarded else Stop.NO_LOCAL_ENDPOINT)
+                return await self._time_out(endpoint, "the Service drops it at this node", until)
         sent = Connect(source_ip, destination.ip, destination.port, protocol, seconds)
-        if not await self._may_leave(sent):
+        if policies := await self._forbidding_policies(sent):
             # Network plugins drop such packets, so the client times out instead of being refused.
-            attempt.problem = "a NetworkPolicy forbids it"
-            return await self._time_out(endpoint, attempt.problem, until)
+            attempt.note(Stop.EGRESS_POLICY, policies=policies)
+            return await self._time_out(endpoint, "a NetworkPolicy forbids it", until)
         end = await self._deliver(sent, attempt, masquerade=destination.masquerade)
         if end is None or end.outcome == "timed out":
             target = join_endpoint(destination.ip, destination.port)
-            attempt.problem = NoAnswer(f"{target} does not answer")
-            return await self._time_out(endpoint, attempt.problem, until)
+            return await self._time_out(endpoint, f"{target} does not answer", until)
         links = self._life.runtime.networks.faulty_links if local else None
         if links is not None and not await self._passes(links, sent, end, until, attempt):
-            return await self._time_out(endpoint, attempt.problem, until)
+            return await self._time_out(endpoint, _POD_NETWORK_FAULT, until)
         if end.outcome != "connected":
             self.count("refused")
+            if end.obstacle is not None and end.obstacle.stop is Stop.RESET:
+                raise ConnectionRefused(f"{endpoint}: the connection was reset")
             end_point = join_endpoint(destination.ip, destination.port)
-            problem = attempt.problem or f"nothing listens on {end_point}"
-            raise ConnectionRefused(f"{endpoint}: {problem}")
+            raise ConnectionRefused(f"{endpoint}: nothing listens on {end_point}")
         return self._build_connection(destination, end)
+
+    def _begin_hop(
+        self, attempt: Attempt, destination: Destination, source_ip: str, *, is_external: bool
+    ) -> None:
+        """Record the destination of a packet, for which no route has been found yet."""
+        client, meant = self._life.runtime.sandbox_at(source_ip), destination.endpoint
+        attempt.destination, attempt.host = destination, ""
+        attempt.obstacle = Obstacle(
+            Stop.NO_ROUTE,
+            self.node,
+            ip=destination.ip,
+            port=destination.port,
+            service=destination.service,
+            is_external=is_external,
+            pod_uid="" if meant is None else meant.pod_uid,
+            client_uid="" if client is None else client.pod_uid,
+        )
 
     async def is_open(
         self, connection: Connection, source_ip: str, seconds: float, attempt: Attempt
@@ -343,19 +364,21 @@ class DataPlane:
             source_ip, ip, server.port, "TCP", seconds, server.pod_uid, server.started_ns
         )
         attempt.addresses = (ip,)
-        attempt.destination = Destination(Verdict.DIRECT, ip, port, connection.service)
+        destination = Destination(Verdict.DIRECT, ip, port, connection.service)
+        self._begin_hop(attempt, destination, source_ip, is_external=False)
+        attempt.note(Stop.NO_ROUTE, pod_uid=server.pod_uid)
         end = await self._send_to(server.node, sent, attempt)
         links = self._life.runtime.networks.faulty_links
         if end.outcome == "refused":
             attempt.addresses, attempt.destination, attempt.host = (), None, ""
-            attempt.problem = ""
+            attempt.obstacle = None
             return False
+        target, problem = join_endpoint(ip, port), _POD_NETWORK_FAULT
         if end.outcome == "timed out":
-            target = join_endpoint(ip, port)
-            attempt.problem = NoAnswer(f"{target} does not answer on an open connection")
+            problem = f"{target} does not answer on an open connection"
         elif links is None or await self._passes(links, sent, end, until, attempt):
             return True
-        await self._time_out(join_endpoint(ip, port), attempt.problem, until)
+        await self._time_out(target, problem, until)
         return False
 
     def source_for(self, source_ip: str, ip: str) -> str:
@@ -367,13 +390,13 @@ class DataPlane:
         own = self.node_ips if sandbox is None else sandbox.ips
         return next((address for address in own if family_of(address) == family), source_ip)
 
-    async def _may_leave(self, sent: Connect) -> bool:
-        """Return whether NetworkPolicies allow an outgoing connection of a pod on this node."""
+    async def _forbidding_policies(self, sent: Connect) -> tuple[str, ...]:
+        """Return the NetworkPolicies that forbid an outgoing connection of a pod on this node."""
         agent = self._life.policies
         if agent is None or self._life.runtime.sandbox_at(sent.source_ip) is None:
-            return True
+            return ()
         port = sent.port, sent.protocol
-        return await agent.allows(EGRESS, sent.source_ip, sent.ip, *port)
+        return await agent.forbidding(EGRESS, sent.source_ip, sent.ip, *port)
 
     async def _passes(
         self, links: PodLinks, sent: Connect, end: Connected, until: float, attempt: Attempt
@@ -383,12 +406,13 @@ class DataPlane:
         client = LinkEnd(self.node, "" if sandbox is None else sandbox.pod_uid)
         server = LinkEnd(end.node, end.pod_uid)
         is_tcp = sent.protocol != "UDP"
-        # Noted before the wait, because the caller's own deadline may end it.
-        attempt.problem = POD_NETWORK_FAULT
+        earlier = attempt.obstacle
+        attempt.note(Stop.POD_NETWORK, pod_uid=end.pod_uid)
         handshake = is_tcp and not sent.pod_uid
-        if await links.exchange(client, server, until, handshake=handshake, retry=is_tcp):
-            attempt.problem = ""
-        return not attempt.problem
+        has_passed = await links.exchange(client, server, until, handshake=handshake, retry=is_tcp)
+        if has_passed:
+            attempt.obstacle = earlier
+        return has_passed
 
     def _build_connection(self, destination: Destination, end: Connected) -> Connection:
         meant = "" if destination.endpoint is None else destination.endpoint.pod_uid
@@ -430,14 +454,20 @@ class DataPlane:
 
     async def _send_to(self, host: str, sent: Connect, attempt: Attempt) -> Connected:
         attempt.host = host
+        attempt.note(Stop.NO_ANSWER, host=host)
         # Through the node's own network, too: it has the programs in its containers.
         target = Address(host, NETWORK_ACTOR)
         try:
-            return await self._requester.request(target, sent, timeout=sent.seconds)
+            end = await self._requester.request(target, sent, timeout=sent.seconds)
         except ResetError:
             if sent.protocol == "UDP":  # which has no connection to lose
                 return await self._send_to(host, sent, attempt)
-            attempt.problem = CONNECTION_RESET
-            return Connected("refused", host)
+            end = Connected("refused", host, obstacle=Obstacle(Stop.RESET, self.node))
         except RequestError:
             return Connected("timed out", host)
+        if (met := end.obstacle) is not None and met.is_external:  # on a further hop
+            attempt.obstacle = met
+        elif met is not None:
+            reached = {"pod_uid": met.pod_uid} if met.pod_uid else {}
+            attempt.note(met.stop, policies=met.policies, containers=met.containers, **reached)
+        return end

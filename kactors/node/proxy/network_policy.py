@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from kactors import classes
 from kactors.api.labels import LabelSelector
-from kactors.api.meta import is_being_deleted, labels_of, namespace_of
+from kactors.api.meta import is_being_deleted, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import is_terminal
 from kactors.client.config import ClientConfig
@@ -39,7 +39,7 @@ class PolicyPeer:
     pod: Object | None = None
 
 
-def allows(
+def forbidding(
     policies: Iterable[Object],
     direction: str,
     pod: Object,
@@ -48,8 +48,8 @@ def allows(
     *,
     target: Object | None,
     namespace_labels: Callable[[str], Mapping[str, str]],
-) -> bool:
-    """Return whether the policies allow a connection.
+) -> tuple[str, ...]:
+    """Return the policies that isolate a pod, as ``namespace/name``, unless one allows a connection.
 
     Args:
         policies: the policies in the pod's namespace.
@@ -58,7 +58,7 @@ def allows(
         port: the port number and protocol of the connection's target.
         target: the pod that is the target, for named ports; ``None`` if the target is not a pod.
     """
-    isolated = False
+    isolating = []
     for policy in policies:
         spec: Object = policy.get("spec") or {}
         kinds = spec.get("policyTypes") or ([INGRESS, EGRESS] if "egress" in spec else [INGRESS])
@@ -66,7 +66,7 @@ def allows(
             continue
         if not LabelSelector.from_object(spec.get("podSelector") or {}).matches(labels_of(pod)):
             continue
-        isolated = True
+        isolating.append(f"{namespace_of(policy)}/{name_of(policy)}")
         for rule in spec.get(direction.lower()) or ():
             peers = rule.get(_PEERS[direction]) or ()
             if _port_matches(rule.get("ports") or (), port, target) and (
@@ -76,8 +76,8 @@ def allows(
                     for wanted in peers
                 )
             ):
-                return True
-    return not isolated
+                return ()
+    return tuple(isolating)
 
 
 def _port_matches(ports: Iterable[Object], port: tuple[int, str], target: Object | None) -> bool:
@@ -165,10 +165,10 @@ class PolicyAgent:
             self._pods.indexer.add_index("ip", _own_ips)
         return self._pods
 
-    async def allows(
+    async def forbidding(
         self, direction: str, own_ip: str, peer_ip: str, port: int, protocol: str
-    ) -> bool:
-        """Return whether a connection from or to the pod at ``own_ip`` is allowed.
+    ) -> tuple[str, ...]:
+        """Return the policies that forbid a connection from or to the pod at ``own_ip``.
 
         Args:
             direction: `INGRESS` or `EGRESS`.
@@ -181,19 +181,21 @@ class PolicyAgent:
             with move_on_after(_PATIENCE_SECONDS):
                 await policies.wait_for_sync()
         if not policies.indexer.list():
-            return True
+            return ()
         if not self._read_pods().has_synced():
             with move_on_after(_PATIENCE_SECONDS):
                 await self._informers.wait_for_cache_sync()
-        return self.permits(direction, own_ip, peer_ip, port, protocol)
+        return self.forbidding_now(direction, own_ip, peer_ip, port, protocol)
 
-    def permits(self, direction: str, own_ip: str, peer_ip: str, port: int, protocol: str) -> bool:
-        """Return the same as `allows`, from the objects that are cached now."""
+    def forbidding_now(
+        self, direction: str, own_ip: str, peer_ip: str, port: int, protocol: str
+    ) -> tuple[str, ...]:
+        """Return the same as `forbidding`, from the objects that are cached now."""
         pod = self._pod_at(own_ip)
         if pod is None or self._policies is None or own_ip == peer_ip:
-            return True
+            return ()
         peer = PolicyPeer(peer_ip, self._pod_at(peer_ip))
-        return allows(
+        return forbidding(
             self._policies.lister.list(pod["metadata"]["namespace"]),
             direction,
             pod,

@@ -100,6 +100,7 @@ class Destination:
         service: ``namespace/name`` of the Service, if it was sent to one.
         endpoint: the chosen one.
         masquerade: whether other nodes see this node's address in place of the client's.
+        is_guarded: whether it is dropped because the client is outside of the source ranges.
     """
 
     verdict: Verdict
@@ -108,6 +109,7 @@ class Destination:
     service: str = ""
     endpoint: Endpoint | None = None
     masquerade: bool = attrs.field(default=False, repr=False)
+    is_guarded: bool = attrs.field(default=False, repr=False)
 
 
 def route(
@@ -147,7 +149,7 @@ def route(
         return Destination(Verdict.DIRECT, ip, port)
     rule, external = entry
     if ip in rule.port.guarded_ips and not is_in(source_ip, rule.port.source_ranges):
-        return Destination(Verdict.DROP, service=rule.port.service)
+        return Destination(Verdict.DROP, service=rule.port.service, is_guarded=True)
     categories, wanted = rule.categories, rule.port
     local = wanted.external_local if external else wanted.internal_local
     if external and local_source:

@@ -5,7 +5,7 @@ from typing import Final
 
 from kactors.api.meta import namespace_of
 from kactors.api.objects import Object, deep_copy, field
-from kactors.node.proxy.network_policy import EGRESS, INGRESS, PolicyPeer, allows
+from kactors.node.proxy.network_policy import EGRESS, INGRESS, PolicyPeer, forbidding
 
 #: The addresses of the simulated nodes and masters.
 _HOSTS: Final = {"ipBlock": {"cidr": "172.16.0.0/12"}}
@@ -33,7 +33,7 @@ def with_test_clients(policy: Object) -> Object:
 
 def admits_anyone(policies: Iterable[Object], pod: Object, port: int, protocol: str) -> bool:
     """Return whether there can be any client that the policies let through to a port of a pod."""
-    return allows(
+    return not forbidding(
         map(with_test_clients, policies), INGRESS, pod, PolicyPeer("172.16.0.1"), (port, protocol),
         target=pod, namespace_labels=lambda _: {},
     )  # fmt: skip
@@ -61,7 +61,7 @@ def _blocker(
     rules: Sequence[Object], direction: str, pod: Object, peer: Object, port: _Port, labels: _Labels
 ) -> Object | None:
     def is_allowed(some: Sequence[Object]) -> bool:
-        return allows(
+        return not forbidding(
             some, direction, pod, PolicyPeer("10.244.0.2", peer), port,
             target=pod if direction == INGRESS else peer,
             namespace_labels=lambda name: {"name": name} | labels(name),

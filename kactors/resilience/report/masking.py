@@ -58,8 +58,8 @@ def mask_trial(redactor: Redactor, trial: Trial) -> None:
     redactor.add([{"name": name} for name in {*trial.names, *zones}])
 
     def masked(impact: Impact) -> Impact:
-        chain = tuple(attrs.evolve(link, text=redactor.mask(link.text)) for link in impact.chain)
-        return attrs.evolve(impact, stuck=redactor.mask(impact.stuck), chain=chain)
+        explanation = impact.explanation.masked(redactor.mask)
+        return attrs.evolve(impact, stuck=redactor.mask(impact.stuck), explanation=explanation)
 
     trial.down = {label: redactor.mask(why) for label, why in trial.down.items()}
     trial.runs = [

@@ -23,6 +23,7 @@ from kactors.scenario.report.markup import (
     text_at,
 )
 from kactors.scenario.report.style import STYLE
+from kactors.scenario.report.summary import draw_explanation
 
 _LANE: Final = 22
 #: More rows than these would push the timeline off the first screen, so the rest is folded.
@@ -238,13 +239,8 @@ def _card(result: Result, number: int, group: Sequence[Finding]) -> str:
         _list((*wording.effects(group), *wording.id_lines(group))),
         tag("p", f"{tag('b', escape(wording.fix_text(result, group)))} {caveats}"),
     ]
-    if impact.chain:
-        items = (
-            tag("li", tag("time", f"{cause.at_s:.1f} s") + tag("span", escape(cause.text)))
-            for cause in impact.chain
-        )
-        chain = tag("div", tag("ol", "".join(items)), class_="why")
-        parts.append(_fold(f"What happens in {impact.description}", chain))
+    if explanation := draw_explanation(impact.explanation):
+        parts.append(_fold(f"What happens in {impact.description}", explanation))
     if patch := wording.patch_text(result, group):
         parts.append(_fold("The fix", tag("pre", escape(patch))))
     content, look = tag("h3", escape(title)) + "".join(parts), "card"

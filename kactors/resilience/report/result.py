@@ -30,6 +30,7 @@ from kactors.resilience.report.masking import without_copies
 from kactors.resilience.runs.trial import Trial
 from kactors.resilience.terms import INSTALL, MISTAKE, Cause, Severity, event_name
 from kactors.scenario.manifest_files import Origin, Origins, origin_in
+from kactors.scenario.why.explanation import Explanation
 
 PLACEHOLDERS: Final = (
     "Do not apply this as shown: some values are redacted. --patches DIR writes the real ones."
@@ -385,9 +386,8 @@ class Result:
             "file": origin and str(origin.file),
             "events": finding.events,
             "dependents": finding.dependents,
-            "chain": [
-                {"at_s": cause.at_s, "text": cause.text} for cause in finding.impacts[0].chain
-            ],
+            "chain": _chain_of(finding.impacts[0].explanation),
+            "explanation": finding.impacts[0].explanation.as_json(),
             "fix": [fix.summary for fix in fixes],
             "remedy": self.remedy_of(finding),
             "caveats": self.caveats_of(finding),
@@ -402,3 +402,12 @@ class Result:
             "known": finding.is_known,
             "accepted": finding.is_accepted,
         }
+
+
+def _chain_of(explanation: Explanation) -> list[dict[str, Any]]:
+    """Return the links of an explanation in the order of time; a state counts as the latest."""
+    latest_s = max((link.at_s or 0.0 for link in explanation.links), default=0.0)
+    times = [
+        (latest_s if link.at_s is None else link.at_s, link.text) for link in explanation.links
+    ]
+    return [{"at_s": at_s, "text": text} for at_s, text in sorted(times, key=lambda pair: pair[0])]

@@ -73,11 +73,11 @@ def _wrapped(text: str, prefix: str = "") -> list[str]:
 
 
 def _details(result: Result, group: Sequence[Finding]) -> Iterator[str]:
-    """Yield the details of a finding, with the chain and the patch of only one workload."""
+    """Yield the details of a finding, with the explanation and the patch of only one workload."""
     for effect in wording.effects(group):
         yield from _wrapped(effect, "- " if group[1:] else "")
-    for cause in group[0].impacts[0].chain:
-        yield from _wrapped(cause.text, f"{cause.at_s:7.1f} s  ")
+    for margin, text in group[0].impacts[0].explanation.columns():
+        yield from _wrapped(text, margin)
     yield from _wrapped(f"{wording.fix_text(result, group)} {wording.caveats(result, group)}")
     patched = [finding for finding in group if finding.fix and not finding.values]
     shown = [finding for finding in group if finding not in patched[1:]]
@@ -159,7 +159,9 @@ def _markdown_finding(
     facts = (*wording.effects(group), *places, *wording.id_lines(group))
     summary = [*(f"- {escaped(fact)}" for fact in facts), ""]
     summary += [escaped(f"{wording.fix_text(result, group)} {wording.caveats(result, group)}"), ""]
-    details = [f"- {c.at_s:.1f} s: {escaped(c.text)}" for c in group[0].impacts[0].chain]
+    details = [
+        f"- {escaped(' '.join(line.split()))}" for line in group[0].impacts[0].explanation.lines()
+    ]
     if patch := wording.patch_text(result, group):
         details += ["", *_fenced(patch)]
     is_aside = result.regressions is not None and not any(map(result.is_to_blame, group))

@@ -8,7 +8,7 @@ from typing import Any
 
 import attrs
 
-from kactors.scenario.why.objects import Cause
+from kactors.scenario.why.explanation import Explanation
 
 
 class WaitReason(Enum):
@@ -58,7 +58,7 @@ class Impact:
         stays_broken: whether the rollback of a bad version has left one of its pods.
         failures: the calls lost outside of an outage, by the state of the pod that they went to:
             ``stopping``, ``starting``, ``unreachable`` or ``other``.
-        chain: the records that lead from the event to its effect.
+        explanation: what leads from the event to its effect, and what makes that last.
     """
 
     event: str
@@ -74,7 +74,7 @@ class Impact:
     wait_reason: WaitReason = WaitReason.NONE
     stays_broken: bool = False
     failures: Mapping[str, int] = attrs.field(factory=dict)
-    chain: tuple[Cause, ...] = attrs.field(default=(), repr=False)
+    explanation: Explanation = attrs.field(factory=Explanation, repr=False)
 
     @property
     def outage_s(self) -> int:

@@ -31,7 +31,7 @@ from kactors.faults.injector import Injector
 from kactors.node.claimed_volumes import claims_of
 from kactors.node.machine import Life
 from kactors.resilience.inputs.release import Release, Workload, identity_of
-from kactors.resilience.runs.chain import chain_of
+from kactors.resilience.runs.chain import explain_impact
 from kactors.resilience.runs.events import (
     BAD_IMAGE,
     BEGIN_S,
@@ -54,9 +54,8 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.script.helm import HelmUpgrade
 from kactors.scenario.script.release_client import is_ready
 from kactors.scenario.script.steps import Patch
-from kactors.scenario.why.calls import call_problem
-from kactors.scenario.why.objects import Cause
-from kactors.scenario.why.unready import not_created, reason_of
+from kactors.scenario.why.refusals import refusal_text
+from kactors.scenario.why.unready import reason_of
 
 #: A run goes on for this long after its end, for the calls that are still under way.
 _AFTERMATH_S: Final = 4
@@ -68,11 +67,6 @@ _CAUGHT_UP_S: Final = 180
 _REACTION_S: Final = 5
 #: Calls that fail this close to an outage belong to it.
 _MARGIN_S: Final = 3
-_FAILURES: Final = {
-    "stopping": "a call fails: node {node} still sends it to pod {pod}, which has stopped",
-    "starting": "a call fails: it goes to pod {pod}, which is ready but does not listen yet",
-    "unreachable": "a call fails: it goes to pod {pod}, whose node is lost",
-}
 _UNREACHABLE: Final = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
 
 
@@ -92,7 +86,7 @@ def wait_reason_of(environment: RunEnvironment, release: Release, workload: Work
     pods = pods_of.get(workload.label, ())
     pod = next((p for p in pods if not is_true(p, "Ready") and not is_being_deleted(p)), None)
     if pod is None:
-        refusal = not_created(environment.records, workload.namespace, name_of(workload.manifest))
+        refusal = refusal_text(environment.records, workload.namespace, name_of(workload.manifest))
         return WaitReason.REFUSED if refusal else WaitReason.NONE
     disks = set(map(name_of, release.disks_of(workload)))
     if field(pod, "status", "phase") == "Pending" and any(
@@ -384,10 +378,10 @@ class Observation:
         """Return why a rollout or a drain waits for a workload forever; empty if it does not."""
         environment, pods = self._environment, self._pods.get(workload.label, ())
         unready = [pod for pod in pods if not is_true(pod, "Ready") and not is_being_deleted(pod)]
-        reason = reason_of(environment.records, unready[0])[0] if unready else ""
+        reason = reason_of(environment.records, unready[0]) if unready else ""
         if self._event.kind in {"rollout", *CHANGES} and self._is_busy(workload):
             key = workload.namespace, name_of(workload.manifest)
-            reason = reason or not_created(environment.records, *key)
+            reason = reason or refusal_text(environment.records, *key)
             return reason or "its old pods are not replaced"
         is_draining = self._event.kind in DRAINS and environment.admin.pending
         if is_draining and workload.kind != "DaemonSet":
@@ -431,19 +425,18 @@ class Observation:
         down = [any(states) for states in zip(own, *others.values(), strict=True)]
         calls, lost = Counter[int](), Counter[int]()
         failures: Counter[str] = Counter()
-        examples: dict[str, Cause] = {}
+        failed: list[Call] = []
         for at_s, call in self._calls[workload.label]:
             second = min(int(at_s), len(down) - 1)
             has_failed = call.outcome is not CallOutcome.SERVED
             calls[second] += 1
             lost[second] += has_failed or down[second]
             if has_failed and not any(down[max(0, second - _MARGIN_S) : second + _MARGIN_S]):
-                state = self._state_at(call, at_s)
-                failures[state] += 1
-                if state not in examples:
-                    examples[state] = Cause(at_s, self._describe(call, state), state)
+                failures[self._state_at(call, at_s)] += 1
+                failed.append(call)
         event, serving = self._event, self._serving[workload.label]
-        nodes = tuple(map(node_of, self._first_pods[workload.label]))
+        pods = self._first_pods[workload.label]
+        nodes = tuple(map(node_of, pods))
         return Impact(
             event=event.kind,
             place=event.place,
@@ -459,15 +452,8 @@ class Observation:
             stuck=self._why_stuck(workload),
             wait_reason=wait_reason_of(self._environment, self._installation.release, workload),
             failures=dict(failures),
-            chain=chain_of(
-                self._environment.records, event, workload, nodes, down, examples.values()
-            ),
+            explanation=explain_impact(self._environment.records, event, pods, down, failed),
         )
-
-    def _describe(self, call: Call, state: str) -> str:
-        if state not in _FAILURES:
-            return f"a call fails: {call_problem(self._environment.records, call)}"
-        return _FAILURES[state].format(pod=name_of(self._pod_of(call) or {}), node=call.source)
 
     def _state_at(self, call: Call, at_s: float) -> str:
         """Return the state of the pod that a failed call went to; see `Impact.failures`."""

@@ -45,7 +45,8 @@ from kactors.scenario.script.helm import HelmFailed
 from kactors.scenario.script.hooks import never_ends
 from kactors.scenario.script.release_client import Failure
 from kactors.scenario.why.records import Records
-from kactors.scenario.why.unready import not_created, reason_of
+from kactors.scenario.why.refusals import refusal_text
+from kactors.scenario.why.unready import reason_of
 from kactors.search.user_code import users_line
 
 _LOG_LINES: Final = 5
@@ -326,9 +327,9 @@ def _failures_in(environment: RunEnvironment) -> list[Failure]:
         namespace, name, reasons = namespace_of(failure.obj), name_of(failure.obj), [failure.text]
         refusal = ""
         if failure.reason == "hook":
-            reasons.append(refusal := not_created(records, namespace, name))
+            reasons.append(refusal := refusal_text(records, namespace, name))
             if pod := _last_pod(records, failure.obj):
-                reasons += [reason_of(records, pod)[0]]
+                reasons += [reason_of(records, pod)]
                 for tail in environment.logs.tails_of_pod(namespace, name_of(pod)):
                     reasons += [printable(line.text) for line in tail.lines[-_LOG_LINES:]]
         text = environment.redactor.mask(": ".join(filter(None, reasons)))
@@ -378,7 +379,7 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
                 if not port.is_open and workload in port.workloads and port.target in program.ports
             )
         if unready:
-            trial.down[workload.label] = reason_of(records, unready[0])[0]
+            trial.down[workload.label] = reason_of(records, unready[0])
             if any(trial.installation.is_real(c["image"]) for c in workload.containers):
                 for tail in environment.logs.tails_of_pod(workload.namespace, name_of(unready[0])):
                     lines = " | ".join(printable(line.text) for line in tail.lines[-_LOG_LINES:])
@@ -387,7 +388,7 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
                         Notice("workload-not-tested", text, workload=workload.label, reason="down")
                     )
         elif len(pods) < trial.installation.cluster.fewest_pods(workload):
-            refusal = not_created(records, workload.namespace, name_of(workload.manifest))
+            refusal = refusal_text(records, workload.namespace, name_of(workload.manifest))
             trial.down[workload.label] = refusal or "too few of its pods were created"
         elif program and program.missed_port(release, workload):
             trial.down[workload.label] = "its program listens at no port that a Service calls"

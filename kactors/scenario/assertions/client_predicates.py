@@ -18,7 +18,10 @@ from kactors.cluster.traffic import Call, CallOutcome, Traffic
 from kactors.scenario.assertions.predicates import Predicate, Undecided
 from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.view import View
-from kactors.scenario.why.calls import api_problem, call_problem
+from kactors.scenario.why.calls import api_problem, call_cause, explain_calls
+from kactors.scenario.why.explanation import Explanation
+from kactors.scenario.why.nodes import master_troubles
+from kactors.scenario.why.records import Records
 
 
 @classes.frozen(repr=False)
@@ -61,7 +64,7 @@ class Served(Predicate):
         if not lost or (len(calls) - len(lost)) / len(calls) >= self.share:
             return ""
         last = lost[0]
-        why = "" if view.records is None else call_problem(view.records, last)
+        why = "" if view.records is None else call_cause(view.records, last).sentence
         return (
             f"{len(lost)} of {len(calls)} calls of {self.service} were not served; the latest, "
             f"from {last.source}: {why or last.outcome.value}"
@@ -72,6 +75,10 @@ class Served(Predicate):
         if self.service in view.traffic:
             return ""
         return f"no Calls of `{self.service}`{did_you_mean(self.service, view.traffic)}"
+
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain the calls that were not served."""
+        return _explain_calls(view, records, self.service, self.over_s, inf)
 
 
 @classes.frozen(repr=False)
@@ -137,6 +144,24 @@ class FasterThan(Predicate):
             return ""
         return f"no Calls or Clients `{self.service}`{did_you_mean(self.service, known)}"
 
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain the calls that were slow or failed."""
+        return _explain_calls(view, records, self.service, self.over_s, self.seconds)
+
+
+def _explain_calls(
+    view: View, records: Records, service: str, over_s: float, longest_s: float
+) -> Explanation:
+    """Explain the latest calls that have failed, or have taken longer than a time."""
+    if (traffic := view.traffic.get(service)) is None:
+        return Explanation()
+    zero_s = view.cluster.world.time - view.now_s
+    until_s = min(traffic.decided_s, zero_s + view.until_s)
+    # A goal may be reported in the second after its deadline, when the window has moved on.
+    calls = _between(traffic, max(zero_s + view.since_s, until_s - over_s - 1), until_s)
+    bad = [one for one in calls if one.outcome is not CallOutcome.SERVED or one.seconds > longest_s]
+    return explain_calls(records, bad)
+
 
 def _between(traffic: Traffic, since_s: float, until_s: float) -> Iterator[Call]:
     """Yield the calls that began between two instants, the latest first.
@@ -180,6 +205,11 @@ class ApiClientPredicate(Predicate):
         if view.api_clients or view.operations:
             return ""
         return "there are no clients of the API: add api_clients=ApiClients(3) to the scenario"
+
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain the troubles of the masters in the time window."""
+        since_s = max(view.since_s, view.now_s - getattr(self, "over_s", 0.0))
+        return Explanation.of(master_troubles(records, since_s, view.now_s))
 
 
 @classes.frozen(repr=False)

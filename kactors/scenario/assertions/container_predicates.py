@@ -13,8 +13,9 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.logs import SourceLog
 from kactors.scenario.runner.view import View
-from kactors.scenario.why.records import container_statuses
-from kactors.scenario.why.unready import termination
+from kactors.scenario.why.containers import restarts, termination
+from kactors.scenario.why.explanation import Explanation
+from kactors.scenario.why.records import Records, container_statuses
 
 _LINE_SHOWN = 200
 
@@ -132,3 +133,9 @@ class Restarts(PodPredicate):
             f"containers of {self.prefix}* were restarted {times}, and at most {self.at_most} may "
             f"be; the latest was in {latest[1].removesuffix(': ')}"
         )
+
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain the restarts."""
+        lives = self._lives(view, records)
+        found = (one for life in lives for one in restarts(records, life, last=self.at_most + 1))
+        return Explanation.of(end for at_s, _, end in found if at_s >= view.since_s)

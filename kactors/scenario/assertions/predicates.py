@@ -28,9 +28,15 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.ground_truth import Name
 from kactors.scenario.runner.known_objects import WORKLOADS, did_you_mean
 from kactors.scenario.runner.view import View
+from kactors.scenario.why.explanation import Explanation
+from kactors.scenario.why.lives import PodLife, lives_in, pod_deletion
+from kactors.scenario.why.nodes import master_troubles, not_ready
 from kactors.scenario.why.objects import thing
-from kactors.scenario.why.records import container_statuses
-from kactors.scenario.why.unready import not_created, state_of
+from kactors.scenario.why.pods import explain_pods
+from kactors.scenario.why.records import Records, container_statuses
+from kactors.scenario.why.refusals import refusal_text
+from kactors.scenario.why.unready import states_of
+from kactors.scenario.why.workloads import explain_workload
 
 _ZONE: Final = "topology.kubernetes.io/zone"
 _LEADERLESS: Final = {
@@ -74,6 +80,11 @@ class Predicate(ABC):
         """Return whether a goal with only this predicate counts as not judged."""
         return bool(self.unmatched(view))
 
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain why a goal has failed; without a result, the pods in its text are explained."""
+        del view, records
+        return Explanation()
+
 
 class PodPredicate(Predicate):
     """A condition on the pods that a prefix selects."""
@@ -88,6 +99,16 @@ class PodPredicate(Predicate):
     def unmatched(self, view: View) -> str:
         """Describe a prefix that no pod has had."""
         return view.known.no_pod_named(self.namespace, self.prefix)
+
+    def _lives(self, view: View, records: Records) -> list[PodLife]:
+        lives = lives_in(records, self.namespace, view.now_s)
+        return [life for life in lives if self._counts(view, self.namespace, name_of(life.last))]
+
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain the workloads of the pods; only the one with that name, if there is one."""
+        name = self.prefix.rpartition("/")[2].removesuffix("-")
+        own = explain_workload(records, self.namespace, name, view.now_s)
+        return own if own.subjects else explain_pods(records, self._lives(view, records))
 
 
 class Undecided(str):
@@ -129,6 +150,16 @@ class AllOf(Predicate):
         definite = [text for text in texts if not isinstance(text, Undecided)]
         return _joined("; ", definite or texts)
 
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain the predicates that do not hold."""
+        return _explanation_of_failed(self.predicates, view, records)
+
+
+def _explanation_of_failed(parts: Iterable[Predicate], view: View, records: Records) -> Explanation:
+    texts = [(part, part.missing(view)) for part in parts]
+    failed = (part for part, text in texts if text and not isinstance(text, Undecided))
+    return Explanation.merged(part.explanation(view, records) for part in failed)
+
 
 @classes.frozen(repr=False)
 class AnyOf(Predicate):
@@ -140,6 +171,10 @@ class AnyOf(Predicate):
         """Return the reasons of all predicates, if none holds."""
         texts = [predicate.missing(view) for predicate in self.predicates]
         return _joined(" and ", texts) if all(texts) else ""
+
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain all predicates."""
+        return _explanation_of_failed(self.predicates, view, records)
 
 
 @classes.frozen(repr=False)
@@ -156,6 +191,11 @@ class Not(Predicate):
         if missing:
             return ""
         return self.predicate.evidence(view) or f"{self.predicate} is true, but should be false"
+
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain a trouble that should not have occurred."""
+        is_trouble = isinstance(self.predicate, Pending | RolloutFailed | Waiting)
+        return self.predicate.explanation(view, records) if is_trouble else Explanation()
 
 
 @classes.frozen(repr=False)
@@ -204,6 +244,11 @@ class Ready(Predicate):
         """Describe a workload that has never existed."""
         return view.known.never_existed(self._kinds, self.namespace, self.name)
 
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain the workload."""
+        place = self.namespace, self.name
+        return explain_workload(records, *place, view.now_s, self._kinds, wanted=self.replicas)
+
     @property
     def _kinds(self) -> tuple[str, ...]:
         return WORKLOADS if self.kind == WORKLOADS[0] else (self.kind,)
@@ -215,8 +260,9 @@ class Ready(Predicate):
             return ""
         for pod in view.truth.in_namespace("pods", self.namespace):
             if selector.matches(labels_of(pod)) and not is_true(pod, "Ready"):
-                return state_of(view.records, pod)
-        return not_created(view.records, self.namespace, self.name)
+                state = states_of(view.records, pod)[0]
+                return state.sentence if state.source == "node" else state.text
+        return refusal_text(view.records, self.namespace, self.name)
 
     def _workload(self, view: View) -> tuple[str, Object | None]:
         """Return a workload with this name and its kind, preferably a Deployment."""
@@ -353,6 +399,10 @@ class RolloutFailed(Predicate):
         """Describe a Deployment that has never existed."""
         return view.known.never_existed("deployments", self.namespace, self.name)
 
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain the Deployment."""
+        return explain_workload(records, self.namespace, self.name, view.now_s, ["deployments"])
+
 
 @classes.frozen(repr=False)
 class Running(PodPredicate):
@@ -432,6 +482,13 @@ class NoPodsDeleted(PodPredicate):
         missing = view.known.no_pod_named(self.namespace, self.prefix, view.first_pods.values())
         return missing and f"at time 0 there was {missing}"
 
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain the deletions."""
+        lives = [
+            life for life in self._lives(view, records) if uid_of(life.last) in view.first_pods
+        ]
+        return Explanation.of(pod_deletion(records, life, life.mark) for life in lives if life.mark)
+
 
 @classes.frozen(repr=False)
 class NodesReady(Predicate):
@@ -456,6 +513,11 @@ class NodesReady(Predicate):
         more = f" and {len(lost) - 5} more" if len(lost) > 5 else ""
         names = f"; not ready: {', '.join(lost[:5])}{more}" if lost else ""
         return f"{ready} of {wanted} nodes are ready{names}"
+
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain the nodes that are not ready."""
+        causes = (not_ready(records, name_of(node), view.now_s) for node in self._nodes(view))
+        return Explanation.of(filter(None, causes))
 
     def _nodes(self, view: View) -> list[Object]:
         nodes = view.truth.objects("nodes").values()
@@ -502,6 +564,10 @@ class Completed(Predicate):
         """Describe a Job that has never existed."""
         return view.known.never_existed("jobs", self.namespace, self.name)
 
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain the Job."""
+        return explain_workload(records, self.namespace, self.name, view.now_s, ["jobs"])
+
 
 @classes.frozen(repr=False)
 class Leads(Predicate):
@@ -516,6 +582,14 @@ class Leads(Predicate):
     def missing(self, view: View) -> str:
         """Return a message if there is no leader."""
         return "" if view.leader(self.part) else _LEADERLESS[self.part]
+
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain the troubles of the masters."""
+        components = {"scheduler": ["kube-scheduler"], "controllers": ["kube-controller-manager"]}
+        now_s = view.now_s
+        return Explanation.of(
+            master_troubles(records, now_s, now_s, *components.get(self.part, ()))
+        )
 
 
 @classes.frozen(repr=False)

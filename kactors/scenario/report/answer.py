@@ -26,13 +26,13 @@ class Disturbance:
 
     Attributes:
         text: such as ``Bounce m1, n1``.
-        faults: the faults as explanations name them, such as ``Bounce('n1')``.
+        names: the faults or steps as explanations name them, such as ``Bounce('n1')``.
         count: the number of faults or steps.
     """
 
     at_s: float
     text: str
-    faults: tuple[str, ...] = ()
+    names: tuple[str, ...] = ()
     count: int = 1
 
 
@@ -56,7 +56,12 @@ def disturbances_of(timeline: Timeline) -> list[Disturbance]:
         verb, _, target = (step.summary or step.step).partition(" ")
         steps.setdefault((step.begun_s, verb), []).append(target)
     disturbances += [
-        Disturbance(at_s, f"{verb} {listed(targets, _NAMED_MAX)}".strip(), count=len(targets))
+        Disturbance(
+            at_s,
+            f"{verb} {listed(targets, _NAMED_MAX)}".strip(),
+            tuple(f"{verb} {target}".strip() for target in targets),
+            len(targets),
+        )
         for (at_s, verb), targets in steps.items()
     ]
     return sorted(disturbances, key=lambda disturbance: disturbance.at_s)
@@ -136,7 +141,7 @@ def findings_of(outcome: Outcome) -> list[FindingGroup]:
     disturbances = disturbances_of(outcome.timeline)
     groups: dict[Disturbance | str | int, list[Violation]] = {}
     for number, violation in enumerate(outcome.new_violations):
-        roots = [why.causes[0].text for why in violation.why if why.causes and not why.fine]
+        roots = [link.text for link in violation.explanation.links[:1]]
         cause = _cause_of(violation, disturbances) or next(iter(roots), number)
         groups.setdefault(cause, []).append(violation)
     return [
@@ -146,16 +151,24 @@ def findings_of(outcome: Outcome) -> list[FindingGroup]:
 
 
 def _cause_of(violation: Violation, disturbances: Sequence[Disturbance]) -> Disturbance | None:
-    """Return the fault that a failed goal's explanation names, or the only one before it.
+    """Return the fault or step with which the explanation of a failed goal begins.
+
+    If nothing is known about the failure, that is the only one before it.
 
     A broken invariant is a bug of its own, whichever fault has brought it out.
     """
     if violation.by != "goal":
         return None
     earlier = _until(disturbances, violation.at_s)
-    told = "\n".join((violation.text, *violation.details()))
-    named = [one for one in earlier if any(fault in told for fault in one.faults)]
-    return named[-1] if named else earlier[0] if len(earlier) == 1 else None
+    if not violation.explanation:
+        return earlier[0] if len(earlier) == 1 else None
+    origins = {origin.text for origin in violation.explanation.origins}
+    named = [
+        one
+        for one in earlier
+        if any(f" {name} began" in text for name in one.names for text in origins)
+    ]
+    return named[-1] if named else None
 
 
 def _shortened(headline: str) -> str:

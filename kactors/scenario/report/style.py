@@ -115,8 +115,10 @@ summary { cursor: pointer; } footer { margin-top: 12px; }
   border-left: 5px solid var(--bad); border-radius: 4px; list-style-position: outside; }
 .violations b { color: var(--bad); font-size: 18px; font-weight: 600; overflow-wrap: anywhere; }
 .violations small { margin-left: 8px; white-space: nowrap; }
-.why { margin: 8px 0 10px; font-size: 14px; } .why p { margin: 0; overflow-wrap: anywhere; }
-.why ol { list-style: none; margin: 3px 0 3px 4px; padding: 0 0 0 12px;
+.why { display: grid; grid-template-columns: auto 1fr; gap: 6px 10px; margin: 8px 0 10px;
+  font-size: 14px; }
+.why dt { font-weight: 600; } .why dd { margin: 0; min-width: 0; } .why code { color: var(--soft); }
+.why ol { list-style: none; margin: 0; padding: 0 0 0 12px;
   border-left: 2px solid var(--rule); }
 .why li { display: flex; gap: 10px; padding: 1px 0; }
 .why time { flex: none; width: 62px; text-align: right; color: var(--soft);

@@ -1,9 +1,10 @@
 """The top of a run's page: the tables of goals and workloads, and the findings."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from html import escape
 from typing import Final
 
+from kactors.plain_text import counted
 from kactors.scenario.report.answer import (
     FindingGroup,
     disturbances_of,
@@ -15,7 +16,8 @@ from kactors.scenario.report.availability import availability_table
 from kactors.scenario.report.logs import draw_tails
 from kactors.scenario.report.markup import table, tag
 from kactors.scenario.runner.outcome import Outcome
-from kactors.scenario.why.pods import Explanation
+from kactors.scenario.why.explanation import Explanation, Row
+from kactors.scenario.why.pods import PodFate
 
 #: The mark and the CSS class of each result of a goal, in the order of the table.
 _RESULTS: Final = {
@@ -66,43 +68,43 @@ def _finding(outcome: Outcome, group: FindingGroup) -> str:
     explained: list[Explanation] = []
     parts = []
     for violation in group.violations:
-        new = [why for why in violation.why if why not in explained]
-        explained += new
         note = tag("small", escape(f"{outcome.finding_of(violation).id}, {violation.at_s:.6g} s"))
-        parts += [tag("p", tag("b", escape(violation.text)) + note), explanation_list(new)]
+        parts.append(tag("p", tag("b", escape(violation.text)) + note))
+        if violation.explanation not in explained:
+            explained.append(violation.explanation)
+            parts.append(draw_explanation(violation.explanation))
     parts.append(draw_tails(group.violations[0].logs))
-    return tag("details", tag("summary", escape(group.headline)) + "".join(parts))
+    return tag("details", tag("summary", escape(group.headline)) + "".join(parts), open="open")
 
 
-def explanation_list(explanations: Iterable[Explanation]) -> str:
-    """Return explanations with their causes in order."""
-    return "".join(map(_explanation, explanations))
-
-
-def _explanation(explanation: Explanation) -> str:
-    causes = [
-        tag(
-            "li",
-            tag("time", "" if cause.at_s is None else _time_text(cause.at_s))
-            + tag("span", escape(cause.text), title=f"from: {cause.source}"),
-        )
-        for cause in explanation.causes
+def draw_explanation(explanation: Explanation) -> str:
+    """Return the three parts of an explanation; empty if nothing is known."""
+    parts = [
+        tag("dt", heading) + tag("dd", tag("ol", "".join(_row(row, heading) for row in rows)))
+        for heading, rows in explanation.parts().items()
     ]
-    remedy = tag("p", "To do: " + escape(explanation.remedy)) if explanation.remedy else ""
-    listed = tag("ol", "".join(causes)) if causes else ""
-    return tag("div", tag("p", escape(explanation.text)) + listed + remedy, class_="why")
+    return tag("dl", "".join(parts), class_="why") if parts else ""
 
 
-def _time_text(at_s: float) -> str:
+def _row(row: Row, heading: str) -> str:
+    place = f" {tag('code', escape(row.place))}" if row.place else ""
+    text = tag("span", escape(row.text) + place)
+    if heading == "Trigger":
+        return tag("li", tag("time", _time_text(row.at_s)) + text)
+    return tag("li", text, style=f"margin-left: {row.depth}em")
+
+
+def _time_text(at_s: float | None) -> str:
+    if at_s is None:
+        return ""
     return f"{at_s:.1f} s" if at_s >= 0 else "at first"
 
 
-def pod_section(explanations: Sequence[Explanation]) -> str:
+def pod_section(fates: Sequence[PodFate]) -> str:
     """Return an expandable list of pods that ended, restarted or did not run; empty without any."""
-    if not explanations:
+    if not fates:
         return ""
-    count = len({explanation.pod for explanation in explanations})
-    summary = f"Why {count} {'pod' if count == 1 else 'pods'} ended, restarted or did not run"
-    return tag(
-        "details", tag("summary", summary) + explanation_list(explanations), class_="plan pods"
-    )
+    count = len({fate.pod for fate in fates})
+    summary = f"Why {counted(count, 'pod')} ended, restarted or did not run"
+    items = (tag("p", escape(fate.text)) + draw_explanation(fate.explanation) for fate in fates)
+    return tag("details", tag("summary", summary) + "".join(items), class_="plan pods")

@@ -10,6 +10,7 @@ from kactors.faults.injector import Counts
 from kactors.plain_text import counted
 from kactors.scenario.report.answer import answer_of, disturbances_of, findings_of, goal_timing
 from kactors.scenario.runner.outcome import Outcome
+from kactors.scenario.why.pods import fate_lines
 from kactors.search.campaign import Campaign
 
 #: Maximum missed probes that are named; a short hunt misses most.
@@ -42,8 +43,7 @@ def outcome_lines(outcome: Outcome) -> Iterator[str]:
     )
     yield (f"  {outcome.detail_text}")
     yield (f"  replay: {outcome.again}")
-    for explanation in outcome.explanations:
-        yield from (f"  {line}" for line in explanation.lines())
+    yield from (f"  {line}" for line in fate_lines(outcome.explanations, outcome.explanation))
 
 
 def _table_lines(outcome: Outcome) -> Iterator[str]:
@@ -70,11 +70,18 @@ def _finding_lines(outcome: Outcome) -> Iterator[str]:
             yield f"{violation.at_s:8.1f} s  {violation.text}"
             if (details := violation.details()) not in shown:
                 shown.append(details)
-                yield from (" " * 11 + line for line in details)
+                yield from (" " * 12 + line for line in details)
         yield from dict.fromkeys(map(accept_line, map(outcome.finding_of, group.violations)))
     for row in outcome.timeline.availability:
-        for problem, count in row.problems.items():
-            yield f"{row.service}: {count} not served: {problem}"
+        yield from _problem_lines(row.service, row)
+
+
+def _problem_lines(name: str, row: Availability) -> Iterator[str]:
+    """Yield the most frequent reasons for lost calls, and the number of the other ones."""
+    for problem, count in row.problems.items():
+        yield f"{name}: {count} not served: {problem}"
+    if row.problems and (others := row.calls - row.served - sum(row.problems.values())) > 0:
+        yield f"{name}: {others} not served for rarer reasons"
 
 
 def fault_line(faults: dict[str, Counts]) -> str:
@@ -105,8 +112,7 @@ def availability_lines(rows: Sequence[Availability], names: Sequence[str] = ()) 
             f"{gap:<{widths[3]}}  {lost}"
         ).rstrip()
     for name, row in zip(labels, rows, strict=True):
-        for problem, count in row.problems.items():
-            yield f"{name}: {count} not served: {problem}"
+        yield from _problem_lines(name, row)
 
 
 def campaign_lines(campaign: Campaign, wall_s: float, judgement: Judgement) -> Iterator[str]:

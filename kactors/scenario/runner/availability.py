@@ -1,6 +1,5 @@
 """The availability of Services and of the API, as measured by their clients."""
 
-from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import filterfalse
 from math import inf
@@ -8,17 +7,13 @@ from typing import Final
 
 from kactors.checking.availability import Availability, most_frequent
 from kactors.checking.operation import Operation
-from kactors.cluster.traffic import Call, CallOutcome, GapMeter, Traffic
+from kactors.cluster.traffic import CallOutcome, GapMeter, Traffic
 from kactors.scenario.runner.view import ScenarioClock
-from kactors.scenario.why.calls import api_problem, call_problem
+from kactors.scenario.why.calls import api_problem, call_causes
 from kactors.scenario.why.records import Records
 
 #: Name of the row about clients of the API.
 API: Final = "API"
-#: Maximum distinct routes of failed calls that are analysed.
-_WAYS_MAX: Final = 50
-#: Maximum reasons whose end is searched for, in the failed calls to one Service.
-_PHASES_MAX: Final = 30
 
 
 def availability_of(
@@ -62,35 +57,9 @@ def row_of_operations(
 
 
 def _call_problems(records: Records, traffic: Traffic) -> dict[str, int]:
-    """Return the reasons for failed calls, each with its count."""
-    alike: dict[tuple[object, ...], list[Call]] = {}
-    for call in traffic.failures:
-        attempt = call.attempt
-        way = attempt and (attempt.destination, attempt.host, bool(attempt.addresses))
-        alike.setdefault((call.outcome, call.source, call.pod, way), []).append(call)
-    largest = sorted(alike.values(), key=len, reverse=True)[:_WAYS_MAX]
-    return most_frequent(_phases(records, largest))
-
-
-def _phases(records: Records, groups: Sequence[Sequence[Call]]) -> Iterator[tuple[str, int]]:
-    """Yield the successive reasons for each group of similar calls, each with its count.
-
-    Explaining a call is slow, so the end of a reason is found by bisection, which can miss another
-    reason in between. After `_PHASES_MAX` reasons, one call stands for the rest of its group.
-    """
-    searches = _PHASES_MAX
-    for calls in groups:
-        start = 0
-        while start < len(calls) and searches:
-            reason = call_problem(records, calls[start])
-            end = bisect_left(
-                calls, True, start + 1, key=lambda call: call_problem(records, call) != reason
-            )
-            yield reason, end - start
-            start, searches = end, searches - 1
-        if start < len(calls):
-            reason = call_problem(records, calls[(start + len(calls)) // 2])
-            yield f"{reason} (judged from one of these calls)", len(calls) - start
+    """Return the most frequent reasons for failed calls, each with its count."""
+    causes = call_causes(records, traffic.failures)
+    return most_frequent((cause.sentence, cause.count) for cause in causes)
 
 
 def _api_problems(

@@ -31,6 +31,7 @@ from kactors.scenario.errors import GoalRaised
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.timeline import GoalOutcome
 from kactors.scenario.runner.view import View
+from kactors.scenario.why.explanation import Explanation
 
 __all__ = ["GoalChecker"]
 
@@ -119,6 +120,7 @@ class GoalChecker:
         self._liveness = liveness
         self._report = report
         self._began_s = self._now_s = began_s
+        self._view: View | None = None
 
     @property
     def goals(self) -> tuple[Goal, ...]:
@@ -136,7 +138,7 @@ class GoalChecker:
         Raises:
             GoalRaised: a predicate raised.
         """
-        now_s = view.now_s
+        now_s, self._view = view.now_s, view
         for standing in self._standings:
             match standing.goal:
                 case Always() as goal:
@@ -156,7 +158,7 @@ class GoalChecker:
         self._now_s = now_s
 
     def _check_always(self, standing: _Standing, goal: Always, view: View) -> None:
-        missing = _missing_in_late_calls(standing, goal, view)
+        missing, seen = _missing_in_late_calls(standing, goal, view)
         if not (missing or goal.applies(view.now_s)):
             return
         missing = missing or _evaluate_goal(goal, view)
@@ -166,7 +168,7 @@ class GoalChecker:
             standing.held_once = True
         else:
             standing.broken_at_s, standing.missing = view.now_s, missing
-            self._report_violation(goal, f"{goal.name}: {missing}", view.now_s)
+            self._report_violation(goal, f"{goal.name}: {missing}", view.now_s, seen)
 
     def _check_eventually(self, standing: _Standing, goal: Eventually, view: View) -> None:
         # What was false at the deadline comes too late, even if it is true a second later.
@@ -178,21 +180,28 @@ class GoalChecker:
         if not standing.missing:
             standing.met_at_s = view.now_s
         elif view.now_s > self._deadline_s(goal):
-            self._report_late(standing, goal, view.now_s)
+            self._report_late(standing, goal, view.now_s, view)
 
     def _deadline_s(self, goal: Eventually) -> float:
         return inf if goal.within is None else max(goal.after, self._began_s) + goal.within
 
-    def _report_late(self, standing: _Standing, goal: Eventually, now_s: float) -> None:
+    def _report_late(
+        self, standing: _Standing, goal: Eventually, now_s: float, view: View | None
+    ) -> None:
         standing.broken_at_s = now_s
         span = "by the end" if goal.within is None else f"within {goal.within:g} s"
         if now_s < self._deadline_s(goal) < inf:
             span = "by the end, which came before its deadline (give the scenario more converge_s)"
         if self._liveness:
-            self._report_violation(goal, f"{goal.name}: not {span}: {standing.missing}", now_s)
+            self._report_violation(
+                goal, f"{goal.name}: not {span}: {standing.missing}", now_s, view
+            )
 
-    def _report_violation(self, goal: Goal, text: str, at_s: float) -> None:
-        self._report(Violation("goal", f"goal: {goal.name}", text, at_s))
+    def _report_violation(self, goal: Goal, text: str, at_s: float, view: View | None) -> None:
+        why = Explanation()
+        if view is not None and view.records is not None:
+            why = goal.predicate.explanation(attrs.evolve(view, since_s=goal.after), view.records)
+        self._report(Violation("goal", f"goal: {goal.name}", text, at_s, explanation=why))
 
     @property
     def waits(self) -> str:
@@ -215,10 +224,10 @@ class GoalChecker:
             if standing.undecided and isinstance(goal, Always) and self._liveness:
                 standing.broken_at_s = min(now_s, goal.until or inf)
                 text = f"{goal.name}: it could not be judged: {standing.missing}"
-                self._report_violation(goal, text, standing.broken_at_s)
+                self._report_violation(goal, text, standing.broken_at_s, None)
             if isinstance(goal, Eventually) and not standing.is_over:
                 standing.missing = standing.missing or "the run ended before it was checked"
-                self._report_late(standing, goal, now_s)
+                self._report_late(standing, goal, now_s, self._view)
 
     def untested(self, view: View, *, ended_early: bool = False) -> Iterator[tuple[str, Notice]]:
         """Yield a key and a warning for each goal that matched nothing, or was not judged.
@@ -305,8 +314,8 @@ def _about_calls(predicate: Predicate) -> Iterator[Served | FasterThan]:
         yield predicate
 
 
-def _missing_in_late_calls(standing: _Standing, goal: Always, view: View) -> str:
-    """Judge the calls of a goal's period that its check in each second would miss.
+def _missing_in_late_calls(standing: _Standing, goal: Always, view: View) -> tuple[str, View]:
+    """Judge the calls that a goal's check in each second would miss; return the view of a failure.
 
     A call may hang until the period is over, or until it has left the predicate's window.
     """
@@ -323,11 +332,12 @@ def _missing_in_late_calls(standing: _Standing, goal: Always, view: View) -> str
         while end_s < judged_s:
             end_s = min(end_s + max(part.over_s, 1), judged_s)
             if end_s < decided_s or not goal.applies(view.now_s):
-                missing = part.missing(attrs.evolve(view, since_s=goal.after, until_s=end_s))
+                earlier = attrs.evolve(view, since_s=goal.after, until_s=end_s)
+                missing = part.missing(earlier)
                 if missing and not isinstance(missing, Undecided):
-                    return missing
+                    return missing, earlier
                 standing.missing = missing or standing.missing
-    return ""
+    return "", view
 
 
 def _can_be_asked_early(goal: Goal) -> bool:

@@ -15,7 +15,8 @@ from kactors.scenario.runner.logs import LogTail, SourceLog
 from kactors.scenario.runner.timeline import GoalOutcome, Timeline
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import replay_command
-from kactors.scenario.why.pods import Explanation
+from kactors.scenario.why.explanation import Explanation
+from kactors.scenario.why.pods import PodFate
 
 Verdict = Literal["held", "violated", "inconclusive", "interrupted"]
 
@@ -30,16 +31,18 @@ class Violation:
         text: a description of the promise and of its violation; a `Notice` if the signature does
             not identify the cause.
         at_s: scenario time.
-        why: the explanations of the pods that the text names.
+        why: the fates of the pods that the text names.
         logs: the last lines of the containers and programs that are involved.
+        explanation: its trigger, what keeps it from ending, and the fields to change.
     """
 
     by: str
     signature: str
     text: str
     at_s: float
-    why: tuple[Explanation, ...] = ()
+    why: tuple[PodFate, ...] = ()
     logs: tuple[LogTail, ...] = ()
+    explanation: Explanation = attrs.field(factory=Explanation)
 
     @property
     def goal(self) -> str:
@@ -57,9 +60,15 @@ class Violation:
         return Notice("invariant-violated", self.text, check=self.by, invariant=promise)
 
     def details(self) -> list[str]:
-        """Return the explanations and the logs as lines for a terminal."""
-        why = [line for explanation in self.why for line in explanation.lines()]
-        return why + [line for tail in self.logs for line in tail.text_lines()]
+        """Return the explanation and the logs as lines for a terminal."""
+        logs = (line for tail in self.logs for line in tail.text_lines())
+        return [*self.explanation.lines(), *logs]
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the JSON object, without the id and the code; see the manual."""
+        own = attrs.asdict(self, filter=attrs.filters.exclude("why", "explanation"))
+        why = [fate.as_json() for fate in self.why]
+        return own | {"why": why, "explanation": self.explanation.as_json()}
 
 
 @classes.frozen(kw_only=True)
@@ -81,7 +90,9 @@ class Outcome:
         command: repeats the run, if its token is not enough: the faults were from another file.
         interrupted: the run was ended before its time; it did not hold, even without a violation.
         real_images: the images of pods whose containers were real programs.
-        pods: the explanations of pods that ended, restarted or did not run since time 0.
+        explanations: the fates of the pods that `Options.why` names.
+        explanation: one explanation for those pods.
+        pods: the fates of pods that ended, restarted or did not run since time 0.
         simulated_images: the images of the other pods outside ``kube-system``.
         coverage: what the run has tested.
         strict: whether warnings make the run inconclusive.
@@ -107,8 +118,9 @@ class Outcome:
     command: str = ""
     interrupted: bool = False
     real_images: tuple[str, ...] = ()
-    explanations: tuple[Explanation, ...] = ()
-    pods: tuple[Explanation, ...] = attrs.field(default=(), repr=False)
+    explanations: tuple[PodFate, ...] = ()
+    explanation: Explanation = attrs.field(factory=Explanation)
+    pods: tuple[PodFate, ...] = attrs.field(default=(), repr=False)
     simulated_images: tuple[str, ...] = ()
     coverage: Coverage = attrs.field(factory=Coverage)
     strict: bool = False
@@ -235,12 +247,13 @@ class Outcome:
             **self.judgement.as_json(),
             "verdict": self.verdict,
             "violations": [
-                attrs.asdict(one) | {"id": self.finding_of(one).id, "code": one.finding.code}
+                one.as_json() | {"id": self.finding_of(one).id, "code": one.finding.code}
                 for one in self.violations
             ],
             "goals": [attrs.asdict(goal) for goal in self.goals],
             "steps": [attrs.asdict(step) for step in self.timeline.steps],
-            "why": [explanation.as_json() for explanation in self.explanations],
+            "why": [fate.as_json() for fate in self.explanations],
+            "explanation": self.explanation.as_json(),
             "detail": self.detail,
             "exact_because": self.scenario.exact_because or None,
             "lean": self.lean,

@@ -39,8 +39,9 @@ from kactors.scenario.runner.run_environment import SHARED, RunEnvironment
 from kactors.scenario.runner.timeline import fault_spans
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.token import token_for
+from kactors.scenario.why.explanation import Explanation
 from kactors.scenario.why.nodes import lasting_pressure
-from kactors.scenario.why.pods import troubled
+from kactors.scenario.why.pods import explain_step, troubled
 from kactors.transport.latency import Uniform
 
 __all__ = [
@@ -115,10 +116,9 @@ def run(
         environment.come_up()
         outcome = resume(environment, scenario, seed)
         if options is not None and options.why:
-            explanations = [
-                explanation for name in options.why for explanation in environment.explain(name)
-            ]
-            outcome = attrs.evolve(outcome, explanations=tuple(explanations))
+            fates = tuple(fate for name in options.why for fate in environment.explain(name))
+            whole = Explanation.merged(map(environment.explanation_for, options.why))
+            outcome = attrs.evolve(outcome, explanations=fates, explanation=whole)
         return outcome, environment.world.recorder
 
 
@@ -437,7 +437,9 @@ class Course:
                 text = f"{shown} was not carried out in {tries}: {step.problem}"
                 signature = f"liveness: step {step.step.partition('(')[0]}"
                 finding = Notice("step-failed", text, step=step.summary)
-                environment.object_to(Violation("liveness", signature, finding, step.ended_s))
+                why = explain_step(environment.records, step.summary, step.ended_s)
+                violation = Violation("liveness", signature, finding, step.ended_s, explanation=why)
+                environment.object_to(violation)
 
     # -- the end ---------------------------------------------------------------------------
 

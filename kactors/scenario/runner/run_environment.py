@@ -24,6 +24,7 @@ from kactors.actors import Actor
 from kactors.api.codec import paranoid
 from kactors.api.meta import kind_of, name_of, namespace_of
 from kactors.api.objects import Object
+from kactors.api.requests import ApiRequest
 from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS, default_storage_class
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
@@ -56,10 +57,21 @@ from kactors.scenario.script.administrator import Administrator
 from kactors.scenario.script.helm import HelmFailed
 from kactors.scenario.script.steps import Apply
 from kactors.scenario.why.connections import FailedConnections
-from kactors.scenario.why.overload import REMEDIES, overload_causes
-from kactors.scenario.why.pods import Explanation, explain, pods_named
+from kactors.scenario.why.explanation import Cause, Explanation
+from kactors.scenario.why.lives import lives_of
+from kactors.scenario.why.nodes import OVERLOAD_REMEDIES, overloads
+from kactors.scenario.why.pods import (
+    PodFate,
+    concerns,
+    explain,
+    explain_pods,
+    explanation_of,
+    pods_named,
+)
 from kactors.scenario.why.records import FaultPeriod, Records
-from kactors.scenario.why.unready import not_created, problem_of
+from kactors.scenario.why.refusals import refusal_text
+from kactors.scenario.why.unready import problem_of
+from kactors.scenario.why.workloads import Shortage, workloads_of
 from kactors.scenario.zones import can_grow
 from kactors.search.signatures import refined
 
@@ -181,6 +193,7 @@ class RunEnvironment:
         self.histories: dict[str, list[History]] = {}
         self.connections = FailedConnections(self.world.network.tcp, self.records)
         self.admin = Administrator(cluster, self.clock, self.timeline.steps.append, self.redactor)
+        self.admin.on_write = self._note_write_of_step
         self.is_up = False
         self.begun_s = self.wall_s = 0.0
 
@@ -230,13 +243,18 @@ class RunEnvironment:
             loops = BusyLoops(environment.scene, hosts, environment.programs, environment.logs)
             environment.busy_loops = loops
             environment.oracles.insert(0, loops)
-        cluster.blueprint.on_unstored_event.append(environment.records.record_event)
+        cluster.blueprint.on_event.append(environment.records.emitted)
+        cluster.observer.on_write.append(environment.records.requested)
+        cluster.observer.on_kill.append(environment.records.killed)
+        environment.records.pod_faults = cluster.world.network.tcp.pod_links.met
         return environment
 
     def _make_records(self) -> Records:
         kernel = self.world.simulation.kernel
         masters = self.scenario.topology.master_names
         records = Records(self.clock, lambda: kernel.now_ns, masters)
+        records.places = self.scenario.places
+        records.manifests = (*self.scenario.workload, *self.scenario.setup)
         records.faults = self._fault_periods
         records.host_spans = self.host_spans.finish
         records.overloads = lambda: self._usage.overloads(self.view())
@@ -244,6 +262,10 @@ class RunEnvironment:
         self.truth.on_change.append(records.changed)
         self.cluster.observer.on_made.append(records.made)
         return records
+
+    def _note_write_of_step(self, step: object, request: ApiRequest) -> None:
+        if self.is_up:  # earlier ones only apply the workload
+            self.records.requested(step, request)
 
     def _connect_noisy_client(self, host: str, actor: Actor) -> None:
         """Give a new `NoisyClient` the scenario's clock, and end the run if it is forbidden."""
@@ -309,6 +331,8 @@ class RunEnvironment:
                 span.fault,
                 seconds(span.began_ns),
                 None if span.ended_ns is None else seconds(span.ended_ns),
+                span.planned,
+                span.owner,
             )
             for injector in self.injectors
             for span in injector.spans()
@@ -454,6 +478,7 @@ class RunEnvironment:
     def part(self, scenario: Scenario, seed: int) -> None:
         """Switch to a run's own seed, after the shared start of the cluster."""
         self.scenario, self.seed = scenario, seed
+        self.records.places = scenario.places
         self._outside_core = set(scenario.hosts).difference(core_of(scenario, seed))
         self.scene.core = tuple(host for host in self.scene.core if host not in self._outside_core)
         self.world.reseed(seed)
@@ -561,38 +586,49 @@ class RunEnvironment:
         at_s = self.clock.seconds(finding.at_ns)
         self.object_to(Violation(finding.oracle, signature, finding.text, at_s))
 
-    def explain(self, pod: str) -> list[Explanation]:
-        """Explain the history of all pods with a name; also if there is none."""
+    def explain(self, pod: str) -> list[PodFate]:
+        """Return the fates of all pods with a name, or of a workload; also if there is none."""
         try:
-            explanations = explain(self.records, pod)
+            fates = explain(self.records, pod)
         except NoSuchPod as problem:
-            return [Explanation(pod, str(problem), known=False)]
-        # Pods with one name share their failed connections: the last explanation lists them.
-        last = {explanation.pod: index for index, explanation in enumerate(explanations)}
+            return [PodFate(pod, str(problem), known=False)]
+        # Pods with one name share their failed connections: the last fate lists them.
+        last = {fate.pod: index for index, fate in enumerate(fates)}
         for name, index in last.items():
-            causes = (*explanations[index].causes, *self.connections.of_pod(name))
             namespace, _, pod_name = name.rpartition("/")
             logs = self.logs.tails_of_pod(namespace or "default", pod_name)
-            explanations[index] = attrs.evolve(explanations[index], causes=causes, logs=logs)
-        return explanations
+            calls = tuple(self.connections.of_pod(name))
+            fates[index] = attrs.evolve(fates[index], calls=calls, logs=logs)
+        return fates
+
+    def explanation_for(self, pod: str) -> Explanation:
+        """Return the explanation of the violations that concern some pods, or else their own."""
+        explanations = (violation.explanation for violation in self.violations)
+        own = Explanation.merged(one for one in explanations if concerns(self.records, one, pod))
+        return own or explanation_of(self.explain(pod))
 
     def object_to(self, violation: Violation) -> None:
-        """Record a violation, with the pods that it mentions, any overload, and the logs."""
-        named = pods_named(self.records, violation.text)[:_EXPLAINED_MAX]
-        explanations = [
-            explanation
-            for namespace, name in named
-            for explanation in explain(self.records, name, namespace)[-1:]
-        ]
+        """Record a violation with its logs; unless it has an explanation, with that of its pods."""
+        records = self.records
+        named = pods_named(records, violation.text)[:_EXPLAINED_MAX]
+        fates = [explain(records, name, namespace)[-1] for namespace, name in named]
+        lives = [lives_of(records, *key)[-1] for key in named]
+        explanation = violation.explanation or explain_pods(records, lives)
         since_s = violation.at_s - _OVERLOAD_S
-        if causes := overload_causes(self.records, since_s, violation.at_s)[-_OVERLOADS_MAX:]:
-            remedy = REMEDIES[causes[-1].source]
-            explanations.append(
-                Explanation("", "The control plane was overloaded", (*causes,), remedy)
+        if causes := overloads(records, since_s, violation.at_s)[-_OVERLOADS_MAX:]:
+            text, advice = "The control plane was overloaded", OVERLOAD_REMEDIES[causes[-1].source]
+            fates.append(PodFate("", text, Explanation((*causes,)), advice=advice))
+            blocker = Cause(None, f"the control plane was overloaded: {advice}", "overload")
+            explanation = Explanation.merged([explanation, Explanation.of(causes, [blocker])])
+        self.violations.append(
+            attrs.evolve(
+                violation,
+                text=violation.finding.masked(self.redactor.mask),
+                why=tuple(fates),
+                logs=self.logs.tails_for(violation.text, _LOGS_MAX),
+                explanation=explanation.masked(self.redactor.mask),
             )
-        logs = self.logs.tails_for(violation.text, _LOGS_MAX)
-        text = violation.finding.masked(self.redactor.mask)
-        self.violations.append(attrs.evolve(violation, text=text, why=(*explanations,), logs=logs))
+        )
         if violation.by in _END_AT_A_VIOLATION and self.accepts(self.violations[-1]):
             doubt = f"the check of {violation.by} may miss other violations behind an accepted one"
             self.scene.limits_met.append(Notice("check-incomplete", doubt, check=violation.by))
@@ -613,7 +649,12 @@ class RunEnvironment:
         phase = "end" if self.is_up else "start"
         part = "update" if waiting and all(one.is_update for one in waiting) else first.what
         finding = Notice("not-settled", text, phase=phase, part=part, of=first.workload)
-        self.object_to(Violation("liveness", signature, finding, self.clock.now_s))
+        now_s, objects = self.clock.now_s, filter(None, (one.obj for one in waiting[:5]))
+        workloads = workloads_of(self.records, objects, now_s)
+        why = Explanation.merged(
+            Shortage(self.records, one, now_s).explanation() for one in workloads
+        )
+        self.object_to(Violation("liveness", signature, finding, now_s, explanation=why))
         if not self.accepts(self.violations[-1]):  # whose id has its Secrets masked
             return
         warning = Notice("check-incomplete", _NOT_SETTLED, check="settled-cluster")
@@ -631,7 +672,7 @@ class RunEnvironment:
             return ""
         if kind_of(obj) in {"", "Pod"}:
             return problem_of(self.records, obj)
-        return not_created(self.records, namespace_of(obj), name_of(obj))
+        return refusal_text(self.records, namespace_of(obj), name_of(obj))
 
     @contextmanager
     def bugs_found(self) -> Generator[None]:

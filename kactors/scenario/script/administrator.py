@@ -18,6 +18,7 @@ from kactors.api.errors import (
 from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object
 from kactors.api.redaction import Redactor
+from kactors.api.requests import ApiRequest
 from kactors.apiserver.storage import ETCD_ERRORS
 from kactors.client.errors import ClientError
 from kactors.client.rest import Client
@@ -93,6 +94,7 @@ class Administrator:
         has_faults: whether the run has faults.
         script: the steps of the scenario, by which an error says which one was refused.
         refused: the error of a step that apiservers always refuse, which ends the run.
+        on_write: called with a step and each write that it requests.
     """
 
     def __init__(
@@ -112,6 +114,7 @@ class Administrator:
         self.has_faults = self._is_installing = False
         self.script: tuple[AnyStep, ...] = ()
         self.refused: InvalidScenario | None = None
+        self.on_write: Callable[[AnyStep, ApiRequest], None] = lambda _step, _request: None
         self._cluster = cluster
         self._clock = clock
         self._note = note
@@ -261,7 +264,9 @@ class Administrator:
         """Return a function that tries a step once, always with the same client."""
         if isinstance(step, EtcdStep):
             return partial(step.perform, self._cluster.etcd_client())
-        client = self._cluster.client(on_warning=partial(self._warned, step))
+        client = self._cluster.client(
+            on_warning=partial(self._warned, step), on_write=partial(self.on_write, step)
+        )
         if type(step) is DrainInTurn:  # a new beginning would leave a later node cordoned
             return partial(drain_in_turn, client, list(step.nodes), self.spared)
         if type(step) is Drain:

@@ -1,109 +1,127 @@
-"""Explains failed calls by the place of the failure and the active faults.
+"""Explains failed calls, from the obstacle that was noted where each was stopped.
 
 A call consists of a name, the address of a Service, a rule in the table of the caller's node, a way
-to another node, and a container that listens there. `kactors.node.proxy.dataplane.Attempt` records
-how far it came, and the records show what was wrong there at that time.
+to another node, and a container that listens there. An `Obstacle` says which of them has failed,
+and for which pod, policy or link.
 """
 
 import re
-from collections.abc import Iterator
+from bisect import bisect_left
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from math import inf
 from typing import Final
 
-from kactors.api.meta import is_being_deleted, is_true, labels_of, name_of, namespace_of, uid_of
+import attrs
+
+from kactors.api.meta import is_being_deleted, name_of
 from kactors.api.objects import Object, field
-from kactors.cluster.pod_query import PodQuery
-from kactors.cluster.simulated import ADMIN_HOST, OUTSIDE_IPS
+from kactors.api.pods import all_containers
+from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.traffic import Call, CallOutcome, service_named
-from kactors.faults.services import PacketFault
-from kactors.node.proxy.dataplane import CONNECTION_RESET, POD_NETWORK_FAULT, Attempt, NoAnswer
-from kactors.node.proxy.routing import Verdict, is_in
-from kactors.scenario.runner.ground_truth import Change
-from kactors.scenario.why.nodes import host_down, silence
-from kactors.scenario.why.objects import at_text, author_text, ended, marks
-from kactors.scenario.why.overload import overload_causes
-from kactors.scenario.why.pods import deletion_text
+from kactors.node.proxy.dataplane import NETWORK_ACTOR, Attempt
+from kactors.node.proxy.obstacle import Obstacle, Stop
+from kactors.node.runtime.addresses import declares, ports_of
+from kactors.plain_text import listed
+from kactors.scenario.places import Keys
+from kactors.scenario.why.containers import FIX_PROGRAM, container_end
+from kactors.scenario.why.explanation import Cause, Explanation, folded
+from kactors.scenario.why.lives import PodLife, life_of, lives_in, pod_deletion
+from kactors.scenario.why.nodes import (
+    actor_down,
+    effect_of,
+    host_down,
+    lost_node,
+    master_troubles,
+    pod_network_trouble,
+    silence,
+    slow_link,
+    way_trouble,
+)
+from kactors.scenario.why.objects import WORKLOAD_KINDS, absence, of_object, selects
 from kactors.scenario.why.records import Records
-from kactors.scenario.why.unready import problem_of, state_of
+from kactors.scenario.why.settings import behaviour, by_field, container_path
+from kactors.scenario.why.workloads import Shortage, is_ready, loss_of, not_replaced, workloads_of
 
 _UNKNOWN: Final = ", for an unknown reason"
 _NAMED_MAX: Final = 3
 #: In a healthy cluster, every proxy has heard of a deleted pod after this time.
 _PROPAGATION_S: Final = 2.0
+#: A client of the API may take this long to replace a connection that has died, and to catch up.
+_RECONNECTION_S: Final = 60.0
+#: Maximum distinct routes of failed calls that are analysed.
+_WAYS_MAX: Final = 200
+#: Maximum reasons whose end is searched for, in the failed calls to one Service.
+_PHASES_MAX: Final = 30
+#: The components through which a change of a pod reaches the table of a node.
+_MESSENGERS: Final = ("kube-proxy", "kube-controller-manager")
 
 
-def call_problem(records: Records, call: Call) -> str:
-    """Return where and why a call failed, as far as that is known."""
-    attempt, pod = call.attempt or Attempt(), call.pod.removeprefix("default/")
-    is_outside = call.source == ADMIN_HOST and service_named(call.name)
-    way = (_BalancedRoute if is_outside else _CallRoute)(records, call, attempt)
-    match call.outcome:
-        case CallOutcome.NO_SUCH_HOST:
-            return f"no such name: {way.name_problem() or 'the DNS servers did not know it yet'}"
-        case CallOutcome.LOOKUP_FAILED if problem := way.name_problem():
-            # The servers refuse an unknown name with a dot, as it may be outside of the cluster.
-            return f"no such name: {problem}"
-        case CallOutcome.MISROUTED:
-            return (
-                f"pod {pod} on {call.node} answered, which is not behind the Service: {way.stale}"
+def call_cause(records: Records, call: Call) -> Cause:
+    """Return where and why a call failed, or was slow."""
+    return _Route(records, call).cause()
+
+
+def call_causes(records: Records, calls: Iterable[Call]) -> tuple[Cause, ...]:
+    """Return the causes of failed calls; equal ones are one, with the number of their calls."""
+    phases = _phases(calls, lambda call: call_cause(records, call).likeness)
+    return folded(attrs.evolve(call_cause(records, call), count=count) for call, count in phases)
+
+
+def explain_calls(records: Records, calls: Sequence[Call]) -> Explanation:
+    """Explain failed calls, and the lack of pods behind the latest one that has found none."""
+    triggers, blockers, services = [], [], []
+    shortages: dict[tuple[str, str], _Route] = {}
+    for call, count in _phases(calls, lambda call: call_cause(records, call).likeness):
+        route = _Route(records, call)
+        services.append(("services", *route.service))
+        cause = attrs.evolve(route.cause(), count=count)
+        if route.shortages:
+            shortages[route.service] = max(
+                route, shortages.get(route.service, route), key=_begin_of
             )
-        case CallOutcome.FAILED:
-            return f"pod {pod} on {call.node} did not serve the page: {attempt.problem}"
-        case CallOutcome.SERVED:
-            return ""
-    if attempt.problem == CONNECTION_RESET:
-        return f"the fault Reset broke the connection to {attempt.host}"
-    if not attempt.addresses and attempt.destination is not None:
-        return f"the name {call.name} was not resolved: {way.problem()}"
-    return way.port_problem() or way.problem()
+        elif cause.origin and not any(link.edits for link in cause.chain):
+            triggers.append(cause)
+        else:
+            blockers.append(cause)
+        blockers += route.further_blockers
+    parts = [one.explanation() for route in shortages.values() for one in route.shortages]
+    return Explanation.merged([Explanation.of(triggers, blockers).about(*services), *parts])
 
 
 def api_problem(records: Records, begin_s: float, end_s: float) -> str:
-    """Return the problems of masters, or between them, in a time span; empty if there were none."""
-    texts: dict[str, None] = {}
-    for master in records.masters:
-        for cause in host_down(records, master, begin_s, end_s):
-            if cause.source == "host":
-                texts[cause.text] = None
-    for fault in records.faults_between(begin_s, end_s):
-        if any(fault.parts(master, records.masters) for master in records.masters):
-            texts[f"the fault {fault.text} partitioned the masters"] = None
-    for cause in reversed(overload_causes(records, begin_s, end_s)):
-        texts[cause.text] = None
+    """Return the troubles of the masters in a time span; empty if there were none."""
+    texts = dict.fromkeys(cause.sentence for cause in master_troubles(records, begin_s, end_s))
     return "; ".join([*texts][:_NAMED_MAX])
 
 
-def way_problem(records: Records, source: str, host: str, begin_s: float, end_s: float) -> str:
-    """Return why a host could not answer another one: it was down, or disconnected."""
-    if not host:
-        return ""
-    down = host_down(records, host, begin_s, end_s)
-    if down:
-        return ", after ".join(cause.text for cause in reversed(down[:2]))
-    for fault in records.faults_between(begin_s, end_s):
-        if fault.parts(host, (source,)):
-            return f"the fault {fault.text} cut the link between {source} and {host}"
-    return ""
+def _begin_of(route: "_Route") -> float:
+    return route.begin_s
 
 
-def _is_ready(pod: Object) -> bool:
-    return is_true(pod, "Ready") and not is_being_deleted(pod)
+def _phases(calls: Iterable[Call], reason: Callable[[Call], object]) -> Iterator[tuple[Call, int]]:
+    """Yield the last of each series of calls with the same obstacle and reason, and their number.
 
-
-def _pre_stop_hooks(pod: Object) -> list[Object]:
-    containers = field(pod, "spec", "containers", default=())
-    return [field(container, "lifecycle", "preStop", default={}) for container in containers]
-
-
-def _instant_hook(pod: Object) -> str:
-    """Return a clause if a pod has a preStop hook that only its real program could prolong."""
-    for hook in _pre_stop_hooks(pod):
-        command = " ".join(field(hook, "exec", "command", default=()))
-        if "httpGet" in hook or (command and "sleep" not in command):
-            return (
-                f"; its {'exec' if command else 'httpGet'} preStop hook ends at once except in "
-                "a real image: simulate its duration with `preStop: {sleep: {seconds: N}}`"
-            )
-    return ""
+    Explaining a call is slow, so the end of a reason is found by bisection, which can miss another
+    reason in between. After `_PHASES_MAX` reasons, one call stands for the rest of its series.
+    """
+    alike: dict[tuple[object, ...], list[Call]] = {}
+    for call in sorted(calls, key=lambda call: call.began_s):
+        obstacle = call.attempt and call.attempt.obstacle
+        alike.setdefault((call.outcome, call.name, call.pod, obstacle), []).append(call)
+    searches = _PHASES_MAX
+    for series in sorted(alike.values(), key=len, reverse=True)[:_WAYS_MAX]:
+        start = 0
+        while start < len(series):
+            end = len(series)
+            if (
+                searches
+                and end - start > 1
+                and (first := reason(series[start])) != reason(series[-1])
+            ):
+                end = bisect_left(series, True, start + 1, key=lambda call: reason(call) != first)  # noqa: B023
+                searches -= 1
+            yield series[end - 1], end - start
+            start = end
 
 
 def _service_of(records: Records, name: str) -> tuple[str, str, str]:
@@ -119,282 +137,410 @@ def _service_of(records: Records, name: str) -> tuple[str, str, str]:
             return ".".join(labels[1:]) or "default", labels[0], ""
 
 
-class _CallRoute:
-    """The route of one call from its client's node."""
+class _Route:
+    """The route of one call, up to its obstacle.
 
-    def __init__(self, records: Records, call: Call, attempt: Attempt) -> None:
-        self._records, self._call, self._attempt = records, call, attempt
-        self._begin_s = records.seconds(0) + call.began_s
-        self._end_s = self._begin_s + call.seconds
+    Attributes:
+        service: the namespace and the name of the Service whose rule was applied last.
+        shortages: set by `cause` if the Service had no ready pod: those of its workloads.
+        further_blockers: set by `cause`: what makes further calls take the same way.
+    """
+
+    def __init__(self, records: Records, call: Call) -> None:
+        self._records, self._call, self._attempt = records, call, call.attempt or Attempt()
+        self.begin_s = records.seconds(0) + call.began_s
+        self._span = self.begin_s, self.begin_s + call.seconds
         # A dropped call ends much later, with its timeout.
-        self._decided_s = self._begin_s if call.outcome is CallOutcome.TIMED_OUT else self._end_s
-        self._faults = records.faults_between(self._begin_s, self._end_s)
-        self._namespace, self._name, self._named_pod = _service_of(records, call.name)
+        self._at_s = self.begin_s if call.outcome is CallOutcome.TIMED_OUT else self._span[1]
         namespace, _, name = call.source.rpartition("/")
-        client = records.state("pods", namespace, name, self._begin_s)
+        client = records.state("pods", namespace, name, self.begin_s)
         self._node: str = field(client, "spec", "nodeName", default=call.source)
+        self._obstacle = self._attempt.obstacle or Obstacle(Stop.NO_ANSWER, self._node)
+        namespace, name, self._named_pod = _service_of(records, call.name)
+        self.service = namespace, name
+        self.shortages: list[Shortage] = []
+        self.further_blockers: list[Cause] = []
+
+    def _link(self, text: str, cause: Cause | None = None) -> Cause:
+        return Cause(self.begin_s, text, "call", cause)
 
     @property
-    def stale(self) -> str:
-        """Return that the proxy table of the node was outdated, with the likely cause."""
-        trouble = self._update_problem(self._begin_s)
-        return f"a stale rule of the proxy of {self._node}" + (
-            f" (while {trouble})" if trouble else ""
-        )
+    def _stored(self) -> Object:
+        """The Service at the time of the call; empty if it did not exist."""
+        return self._records.state("services", *self.service, self._at_s)
 
-    def name_problem(self) -> str:
-        """Return why the name did not exist at the time of the call; empty if it should have."""
-        records, namespace, name = self._records, self._namespace, self._name
-        spec = self._spec(namespace, name)
-        if not spec and (end := ended(records, ("services", namespace, name), self._decided_s)):
-            author, at_s = author_text(records.author(end)), records.seconds(end.at_ns)
-            return f"{author} deleted Service {name} {at_text(at_s)}"
-        if not spec and not records.history("namespaces", "", namespace):
-            return (
+    def _by_service(self, cause: Cause, path: Keys, advice: str) -> Cause:
+        return by_field(self._records, cause, self._stored, ("spec", *path), self._at_s, advice)
+
+    def cause(self) -> Cause:
+        """Return the failure of the call, with its causes."""
+        call, pod = self._call, self._call.pod.removeprefix("default/")
+        match call.outcome:
+            case CallOutcome.NO_SUCH_HOST:
+                lag = silence(self._records, self._attempt.dns_host, *self._span)
+                unknown = self._link(f"the DNS servers did not know the name {call.name} yet", lag)
+                return self._name_problem() or unknown
+            case CallOutcome.LOOKUP_FAILED if self._obstacle.stop is Stop.NO_ANSWER:
+                # The servers refuse an unknown name with a dot, as it may be outside of the cluster.
+                if problem := self._name_problem():
+                    return problem
+            case CallOutcome.MISROUTED:
+                return self._stale_rule(
+                    f"pod {pod} on {call.node} answered, which is not behind it"
+                )
+            case CallOutcome.FAILED:
+                problem = self._attempt.problem
+                return self._link(f"pod {pod} on {call.node} did not serve the page: {problem}")
+            case CallOutcome.SERVED:
+                slow = self._delay(call.pod_uid, call.node)
+                return self._link(
+                    f"pod {pod} on {call.node} answered after {call.seconds:.2g} s", slow
+                )
+        if self._obstacle.service:
+            namespace, _, name = self._obstacle.service.partition("/")
+            self.service = namespace, name
+        cause = self._obstacle_cause()
+        if not self._attempt.addresses and self._attempt.destination is not None:
+            return self._link(f"the name {call.name} was not resolved", cause)
+        return cause
+
+    def _obstacle_cause(self) -> Cause:
+        records, obstacle, name = self._records, self._obstacle, self.service[1]
+        pod = records.pod(obstacle.pod_uid) if obstacle.pod_uid else {}
+        life = life_of(records, pod, self._span[1]) if pod else None
+        match obstacle.stop:
+            case Stop.NO_ENDPOINT:
+                return self._no_endpoint(f"no address behind Service {name}")
+            case Stop.NO_LOCAL_ENDPOINT:
+                return self._no_local_endpoint()
+            case Stop.SOURCE_RANGES:
+                cause = self._link(f"Service {name} does not admit the address of the client")
+                return self._by_service(cause, ("loadBalancerSourceRanges",), "add the client's")
+            case Stop.INGRESS_POLICY | Stop.EGRESS_POLICY:
+                return self._policy(life)
+            case Stop.RESET:
+                text = f"the connection to {obstacle.host} was reset"
+                return self._effect(lambda fault: fault.kind == "Reset", text) or self._link(text)
+            case Stop.POD_NETWORK:
+                text = f"pod {name_of(pod)} was not reached" if pod else "no answer came"
+                return self._link(text, self._delay(obstacle.pod_uid, obstacle.host))
+            case Stop.DNS_NOT_SYNCED:
+                lag = silence(records, obstacle.host, *self._span)
+                return self._link(
+                    f"the DNS server on {obstacle.host} had not read the API yet", lag
+                )
+            case Stop.NO_INGRESS_RULE:
+                return self._link("no Ingress has a rule for the host and the path of the call")
+            case Stop.NO_BACKEND:
+                gone = (
+                    None
+                    if self._stored
+                    else absence(records, ("services", *self.service), self._at_s)
+                )
+                return self._link(
+                    f"the Ingress names a Service {name}, or a port, that is missing", gone
+                )
+            case Stop.NO_LISTENER | Stop.HANGS if life is not None:
+                return self._no_listener(life)
+            case Stop.NO_ANSWER:
+                return self._no_answer(life)
+        return self._no_pod(life)
+
+    def _effect(self, fits: Callable[..., bool], text: str) -> Cause | None:
+        return effect_of(self._records, self._span, lambda period: fits(period.fault), text)
+
+    # -- names and Services ----------------------------------------------------------------
+
+    def _name_problem(self) -> Cause | None:
+        """Return why the name did not exist at the time of the call; None if it should have."""
+        records, (namespace, name), service = self._records, self.service, self._stored
+        if not service:
+            gone = absence(records, ("services", namespace, name), self._at_s)
+            if records.history("namespaces", "", namespace):
+                return self._link(f"there is no Service {name} in namespace {namespace}", gone)
+            return self._link(
                 f"{self._call.name} is not the name of a Service in any existing namespace, and "
                 "names outside of the cluster are not resolved"
             )
-        if not spec:
-            return f"there is no Service {name} in namespace {namespace}"
         if self._call.source == ADMIN_HOST:
-            return f"Service {name} had no load balancer"
-        if alias := spec.get("externalName"):
-            return f"Service {name} is an alias of {alias}, which was not resolved"
-        pod = records.state("pods", namespace, self._named_pod, self._decided_s)
-        if pod and field(pod, "spec", "subdomain") != name:
-            return f"pod {name_of(pod)} lacks the subdomain {name} (a StatefulSet's serviceName)"
-        is_named_by_pods = self._named_pod or spec.get("clusterIP") == "None"
-        if is_named_by_pods and (why := self._no_ready_pod(namespace, name, self._named_pod)):
-            return f"{self._call.name} exists only with a ready pod: {why}"
-        return ""
-
-    def port_problem(self) -> str:
-        """Describe a call to the address of a Service at a port that the Service does not have."""
-        spec, destination = self._spec(self._namespace, self._name), self._attempt.destination
-        ports = [port["port"] for port in spec.get("ports") or ()]
-        if destination is None or not ports or destination.port in ports:
-            return ""
-        if self._call.source != ADMIN_HOST and destination.ip != spec.get("clusterIP"):
-            return ""
-        return (
-            f"Service {self._name} has no port {destination.port}, only "
-            f"{', '.join(map(str, ports))}: give Calls one of these as its port"
-        )
-
-    def problem(self) -> str:
-        """Return the problem at the destination of the last packet."""
-        attempt, destination, outcome = self._attempt, self._attempt.destination, self._call.outcome
-        if destination is None:
-            return f"{outcome.value}: it had not left {self._node}"
-        namespace, _, service = destination.service.rpartition("/")
-        if destination.verdict is Verdict.REJECT:
-            return self._no_address(namespace, service)
-        endpoint = destination.endpoint
-        pod = self._records.pod(endpoint.pod_uid) if endpoint else {}
-        if not (pod and endpoint):
-            trouble = self._path_problem(attempt.host) or attempt.problem
-            slow = outcome is not CallOutcome.REFUSED and self._slow_link(attempt.host)
-            return (
-                trouble or slow or f"{destination.ip}:{destination.port}: {outcome.value}{_UNKNOWN}"
+            cause = self._link(f"Service {name} had no load balancer")
+            if service["spec"].get("type") != "LoadBalancer":
+                return self._by_service(cause, ("type",), "use LoadBalancer")
+            outage = self._effect(lambda fault: fault.kind == "CloudOutage", "the cloud failed")
+            stops = (
+                actor_down(records, one, ["cloud-controller-manager"], *self._span)
+                for one in records.masters
             )
-        name, host = name_of(pod), field(pod, "spec", "nodeName", default=attempt.host)
-        key = ("pods", namespace_of(pod), name)
-        then = self._records.state(*key, self._decided_s)
-        exists = uid_of(then) == uid_of(pod)
-        end = ended(self._records, key, self._decided_s, uid_of(pod))
-        # Without a ready endpoint, a proxy uses the terminating ones on purpose.
-        if end and not (endpoint.terminating and exists):
-            gone = f"pod {name} was deleted {at_text(self._records.seconds(end.at_ns))}"
-            if (spec := self._spec(namespace, service)) and not spec.get("selector"):
-                return f"{gone}, but Service {service} has no selector to update it"
-            hook = "" if self._faults else _instant_hook(pod)
-            return f"{gone}, and {self.stale} still led to it{hook}"
-        return (
-            f"pod {name} on {host} {self._failure(then if exists else pod, host, destination.port)}"
+            return attrs.evolve(cause, cause=outage or next(filter(None, stops), None))
+        if alias := service["spec"].get("externalName"):
+            cause = self._link(f"Service {name} is an alias of {alias}, which was not resolved")
+            return self._by_service(cause, ("externalName",), "name a Service that exists")
+        pod = records.state("pods", namespace, self._named_pod, self._at_s)
+        if pod and field(pod, "spec", "subdomain") != name:
+            text = f"pod {name_of(pod)} lacks the subdomain {name} (a StatefulSet's serviceName)"
+            return self._link(text)
+        is_named_by_pods = self._named_pod or service["spec"].get("clusterIP") == "None"
+        if is_named_by_pods and not any(map(is_ready, self._selected())):
+            return self._no_endpoint(f"the name {self._call.name} exists only with a ready pod")
+        return None
+
+    def _selected(self) -> list[Object]:
+        """Return the pods of the Service at the time of the call, or the one that was named."""
+        service, pods = self._stored, self._records.objects("pods", self.service[0], self._at_s)
+        named = (pod for pod in pods if self._named_pod in {"", name_of(pod)})
+        return [pod for pod in named if selects(service, pod)]
+
+    def _no_endpoint(self, text: str) -> Cause:
+        """Return why the table had no endpoint for a Service."""
+        records, at_s, service = self._records, self._at_s, self._stored
+        if not service:
+            return self._link(text, absence(records, ("services", *self.service), at_s))
+        if ready := next(filter(is_ready, self._selected()), None):
+            ports = [
+                port.get("name") for one in all_containers(ready) for port in one.get("ports") or ()
+            ]
+            for index, port in enumerate(service["spec"].get("ports") or ()):
+                if isinstance(target := port.get("targetPort"), str) and target not in ports:
+                    cause = self._link(f"{text}: pod {name_of(ready)} has no port named {target}")
+                    path = ("ports", index, "targetPort")
+                    return self._by_service(cause, path, "name a port of the pods")
+            return self._stale_rule(f"pod {name_of(ready)} was ready, but had no rule yet")
+        had = [
+            life.last
+            for life in lives_in(records, self.service[0], at_s)
+            if any(selects(service, change.after or {}) for change in life.changes)
+        ]
+        templates = [
+            workload
+            for kind in WORKLOAD_KINDS
+            for workload in records.objects(f"{kind.lower()}s", self.service[0], at_s)
+            if selects(service, field(workload, "spec", "template", default={}))
+        ]
+        workloads = workloads_of(records, (*had, *templates), at_s)
+        if not workloads:
+            cause = self._link(f"{text}: it selects no pod {self._named_pod}".rstrip())
+            return self._by_service(cause, ("selector",), "give it the labels of the pods")
+        shortages = [Shortage(records, one, at_s, is_outage=True) for one in workloads]
+        for life in (life for shortage in shortages for life in shortage.lives):
+            if life.exists and is_ready(life.last) and not selects(service, life.last):
+                cause = self._link(f"{text}: pod {life.called} lacks the labels that it selects")
+                path, advice = (
+                    ("metadata", "labels"),
+                    f"keep those that {of_object(service)} selects",
+                )
+                return by_field(records, cause, life.last, path, at_s, advice)
+        explanation = Explanation.merged(shortage.explanation() for shortage in shortages)
+        if not explanation:
+            return self._link(f"{text}: it selects no pod {self._named_pod}".rstrip())
+        self.shortages = shortages
+        lasting = [cause for cause in explanation.blockers if cause.source != "field"]
+        return self._link(
+            text, next(iter((*lasting, *explanation.triggers, *explanation.blockers)))
         )
 
-    def _failure(self, pod: Object, host: str, port: int) -> str:
-        """Return how and why the pod at the destination failed to serve the call."""
-        problem = self._attempt.problem
-        if trouble := self._path_problem(host):
-            return f"did not answer: {trouble}"
-        if self._call.outcome is CallOutcome.REFUSED:
-            why = "" if _is_ready(pod) else problem_of(self._records, pod, self._end_s)
-            hook = _instant_hook(pod) if is_being_deleted(pod) else ""
-            return f"refused the connection: {why or f'nothing listened on port {port}'}{hook}"
-        if problem == POD_NETWORK_FAULT:
-            faults = [
-                period.text
-                for period in self._faults
-                if isinstance(period.fault, PacketFault)
-                and PodQuery.parse(getattr(period.fault, "pods", "*")).matches(pod)
-            ]
-            problem += f", after the fault {' or '.join(faults[:_NAMED_MAX])} began" * bool(faults)
-        if problem and not isinstance(problem, NoAnswer):
-            return f"was not reached: {problem}"
-        slow = self._slow_link(host)
-        return "did not answer" + (f" in time, while {slow}" if slow else _UNKNOWN)
-
-    def _slow_link(self, *hosts: str) -> str:
-        """Return the fault that has hindered packets to one of the hosts; empty without one."""
-        for fault in self._faults:
-            if fault.slows(self._node, hosts):
-                return f"the fault {fault.text} lost or delayed packets"
-        return ""
-
-    def _no_address(self, namespace: str, name: str) -> str:
-        """Return why the proxy table had no endpoint for a Service."""
-        problem = f"no address behind Service {f'{namespace}/{name}'.removeprefix('default/')}"
-        if why := self._no_ready_pod(namespace, name):
-            return f"{problem}: {why}"
-        pod = next(filter(_is_ready, self._selected(namespace, name)))
-        containers = pod["spec"]["containers"]
-        ports = [port.get("name") for one in containers for port in one.get("ports") or ()]
-        for port in self._spec(namespace, name).get("ports") or ():
-            if isinstance(target := port.get("targetPort"), str) and target not in ports:
-                return f"{problem}: pod {name_of(pod)} has no port named {target}"
-        return f"{problem} in {self.stale}; pod {name_of(pod)} was ready"
-
-    def _no_ready_pod(self, namespace: str, service: str, only: str = "") -> str:
-        """Return why a Service had no ready pod, or none with a name; empty if it had one."""
-        records = self._records
-        pods = [pod for pod in self._selected(namespace, service) if only in {"", name_of(pod)}]
-        if any(map(_is_ready, pods)):
-            return ""
-        if pods:
-            states = [state_of(records, pod, self._end_s) for pod in pods[:_NAMED_MAX]]
-            return f"no pod was ready: {'; '.join(states)}"
-        changes = self._pod_changes(namespace, service)
-        ends = [change for change in changes if marks(change) and only in {"", change.name}]
-        return deletion_text(records, ends[-1]) if ends else f"it selects no pod {only}".rstrip()
-
-    def _spec(self, namespace: str, service: str) -> Object:
-        """Return the spec of a Service at the time of the call; empty if it did not exist."""
-        then = self._records.state("services", namespace, service, self._decided_s)
-        return then.get("spec") or {}
-
-    def _selected(self, namespace: str, service: str) -> Iterator[Object]:
-        """Yield the pods of a Service at the time of the call."""
-        selector = self._spec(namespace, service).get("selector")
-        for key in self._records.names("pods"):
-            pod = self._records.state("pods", *key, self._decided_s) if key[0] == namespace else {}
-            if selector and selector.items() <= labels_of(pod).items():
-                yield pod
-
-    def _pod_changes(self, namespace: str, service: str) -> list[Change]:
-        """Return the changes of a Service's pods before the call, the latest last."""
-        selector = self._spec(namespace, service).get("selector")
-        changes = [
-            change
-            for key in self._records.names("pods")
-            if key[0] == namespace and selector
-            for change in self._records.past("pods", *key, self._decided_s)
-            if selector.items() <= labels_of(change.before or {}).items()
+    def _no_local_endpoint(self) -> Cause:
+        """Return why a call went to a node without a pod, although it may not leave that."""
+        records, node = self._records, self._obstacle.node
+        policy = "externalTrafficPolicy" if self._obstacle.is_external else "internalTrafficPolicy"
+        text = f"Service {self.service[1]} had no ready pod on {node}, and has {policy}: Local"
+        lives = [
+            life
+            for life in lives_in(records, self.service[0], self._at_s)
+            if life.node == node and selects(self._stored, life.last)
         ]
-        return sorted(changes, key=lambda change: change.at_ns)
+        life = max(lives, key=lambda life: life.changes[-1].at_ns, default=None)
+        if life is not None and life.exists and is_ready(life.last):
+            return self._stale_rule(f"pod {life.called} was ready, but had no rule yet")
+        if self._obstacle.is_external and life is not None and life.mark is not None:
+            from kactors.cluster.cloud import NOTICE_SECONDS  # few runs have a cloud
 
-    def _path_problem(self, host: str) -> str:
-        return way_problem(self._records, self._node, host, self._begin_s, self._end_s)
+            text += f"; the load balancer takes up to {NOTICE_SECONDS:g} s to notice that"
+            return self._too_early(life, text, NOTICE_SECONDS)
+        cause = self._link(text, life and loss_of(records, life, self._at_s))
+        return self._by_service(cause, (policy,), "use Cluster, or run a pod on each node")
 
-    def _update_problem(self, since_s: float) -> str:
-        """Return what could have kept new endpoints from the node; empty if nothing is known."""
-        records = self._records
-        for period in records.faults_between(since_s, self._begin_s):
-            host, _, actor = getattr(period.fault, "address", "").partition("/")
-            if actor in {"etcd", "kube-apiserver", "kube-controller-manager"} or (
-                (host, actor) == (self._node, "kube-proxy")
-            ):
-                return f"the fault {period.text} was active"
-        causes = silence(records, self._node, since_s, self._begin_s)
-        return causes[-1].text if causes else ""
+    def _policy(self, life: PodLife | None) -> Cause:
+        obstacle, records = self._obstacle, self._records
+        part = "ingress" if obstacle.stop is Stop.INGRESS_POLICY else "egress"
+        names = listed(name.removeprefix("default/") for name in obstacle.policies)
+        target = f"pod {life.called}" if life else obstacle.ip
+        cause = self._link(f"NetworkPolicy {names} forbids the call to {target}")
+        for namespace, _, name in (policy.partition("/") for policy in obstacle.policies):
+            if policy := records.last_state(("networkpolicies", namespace, name), self._span[1]):
+                advice = f"allow this client and port {obstacle.port}"
+                cause = by_field(records, cause, policy, ("spec", part), self._span[1], advice)
+        return cause
 
+    # -- stale rules -----------------------------------------------------------------------
 
-class _BalancedRoute(_CallRoute):
-    """The route of a call from outside, from the node that the load balancer has chosen.
+    def _lag(self, since_s: float) -> Cause | None:
+        """Return what has kept the changes since a time from the node's table, if anything has."""
+        records, node = self._records, self._obstacle.node
+        lag = silence(records, node, since_s, self.begin_s, *_MESSENGERS)
+        if lag is None and self.begin_s - since_s > _PROPAGATION_S:
+            return silence(records, node, since_s - _RECONNECTION_S, since_s, *_MESSENGERS)
+        return lag
 
-    The client does not learn which pod that node has chosen, so all candidates are examined.
-    """
+    def _stale_rule(self, text: str) -> Cause:
+        """Return that the table of the node lacked the latest change of the Service's pods."""
+        lives = lives_in(self._records, self.service[0], self._at_s)
+        own = (life for life in lives if selects(self._stored, life.last))
+        times = (self._records.seconds(life.changes[-1].at_ns) for life in own)
+        stale = f"the proxy of {self._obstacle.node} was behind on Service {self.service[1]}"
+        return self._link(f"{stale}: {text}", self._lag(max(times, default=self.begin_s)))
 
-    def __init__(self, records: Records, call: Call, attempt: Attempt) -> None:
-        super().__init__(records, call, attempt)
-        self._node, self._decided_s = attempt.host, self._begin_s
-        self._namespace, _, self._name = service_named(call.name).partition("/")
+    def _too_early(self, life: PodLife, text: str, needed_s: float) -> Cause:
+        """Return that a deleted pod has stopped before its calls did, given how long they go on."""
+        assert life.mark is not None, "the pod was deleted"
+        records, pod = self._records, life.last
+        deletion, deleted_s = (
+            pod_deletion(records, life, life.mark),
+            records.seconds(life.mark.at_ns),
+        )
+        if self._stored and not self._stored["spec"].get("selector"):
+            cause = self._link(f"{text}, as Service {self.service[1]} has no selector")
+            return self._by_service(cause, ("selector",), "give it the labels of the pods")
+        if lag := self._lag(deleted_s):
+            return self._link(text, lag)
+        cause = self._link(text, deletion)
+        if self.begin_s - deleted_s > needed_s + _PROPAGATION_S:
+            return cause
+        if (
+            field(life.mark.after or {}, "metadata", "deletionGracePeriodSeconds", default=0)
+            < needed_s
+        ):
+            path: Keys = ("spec", "terminationGracePeriodSeconds")
+            is_own = pod["spec"].get(path[-1], inf) < needed_s
+            return by_field(records, cause, pod, path, self._at_s, "raise it" if is_own else "")
+        advice = f"let the pod serve on, with `sleep: {{seconds: {needed_s + 3:g}}}`"
+        hook = field(pod["spec"]["containers"][0], "lifecycle", "preStop", default={})
+        if "httpGet" in hook or "sleep" not in " ".join(
+            field(hook, "exec", "command") or ["sleep"]
+        ):
+            advice += "; a command or a request ends at once except in a real image"
+        hook_path = ("spec", "containers", 0, "lifecycle", "preStop")
+        return by_field(records, cause, pod, hook_path, self._at_s, advice)
 
-    def problem(self) -> str:
-        """Return the problem at the load balancer, at its node, or behind that."""
-        node, namespace, name, attempt = self._node, self._namespace, self._name, self._attempt
-        is_kept = attempt.destination is not None and attempt.destination.service
-        sent = f"{'an open connection led' if is_kept else 'the load balancer sent it'} to {node}"
-        if trouble := way_problem(self._records, ADMIN_HOST, node, self._begin_s, self._end_s):
-            return f"{sent}, which did not answer: {trouble}"
-        pods, spec = list(self._selected(namespace, name)), self._spec(namespace, name)
-        if not is_kept and not any(map(_is_ready, pods)):
-            return self._no_address(namespace, name)
-        if not node:
-            return f"no node had passed the health checks of the load balancer of Service {name}"
-        if is_kept or spec.get("externalTrafficPolicy") == "Local":
-            pods = [pod for pod in pods if field(pod, "spec", "nodeName") == node]
-            if not is_kept and not any(map(_is_ready, pods)):
-                why = self._last_local_pod()
-                return f"{sent}, which had no ready pod left (externalTrafficPolicy: Local){why}"
-        suspects = [*filter(None, map(self._trouble_of, pods))][:_NAMED_MAX]
-        ranges = spec.get("loadBalancerSourceRanges")
-        if attempt.problem == POD_NETWORK_FAULT:
-            suspects = [POD_NETWORK_FAULT]
-        elif ranges and not any(is_in(ip, map(str.strip, ranges)) for ip in OUTSIDE_IPS.values()):
-            suspects.append(f"the Service admitted only clients in {', '.join(ranges)}")
-        hosts = [field(pod, "spec", "nodeName", default=node) for pod in pods]
-        hosts = [host for host in hosts if not self._path_problem(host)]  # named above
-        is_refused = self._call.outcome is CallOutcome.REFUSED
-        if not is_refused and (slow := self._slow_link(ADMIN_HOST, *hosts)):
-            suspects.append(slow)
-        why = f"; at that time, {'; '.join(suspects)}" if suspects else _UNKNOWN
-        return f"{sent}, where it {'was refused' if is_refused else 'got no answer'}{why}"
+    # -- pods and hosts --------------------------------------------------------------------
 
-    def _trouble_of(self, pod: Object) -> str:
-        """Return what could have kept a pod from answering; empty if nothing is known."""
-        host = field(pod, "spec", "nodeName", default="")
-        if trouble := self._path_problem(host):
-            return f"pod {name_of(pod)} on {host} could not answer: {trouble}"
-        hook = _instant_hook(pod) if is_being_deleted(pod) else ""
-        return "" if _is_ready(pod) else state_of(self._records, pod, self._end_s) + hook
+    def _no_pod(self, life: PodLife | None) -> Cause:
+        """Return why nothing was at the address to which the packet was sent."""
+        records, obstacle, service = self._records, self._obstacle, self._stored
+        if life is not None and life.mark is not None:
+            text = f"the proxy of {obstacle.node} still sent calls to the deleted pod {life.called}"
+            return self._too_early(life, text, _PROPAGATION_S)
+        if life is not None:
+            down = host_down(records, life.node, self.begin_s - _RECONNECTION_S, self._span[1])
+            gone = loss_of(records, life, self._span[1]) or down
+            return self._link(f"pod {life.called} no longer had its address on {life.node}", gone)
+        if not service:
+            return self._name_problem() or self._link(f"nothing has the address {obstacle.ip}")
+        ports = [port["port"] for port in service["spec"].get("ports") or ()]
+        if ports and obstacle.port not in ports:
+            text = f"Service {self.service[1]} has no port {obstacle.port}, only {listed(ports)}"
+            return self._by_service(self._link(text), ("ports",), "add the port that is called")
+        if self._call.source == ADMIN_HOST and not obstacle.host:
+            text = (
+                f"no node had passed the health checks of the load balancer of {of_object(service)}"
+            )
+            if not any(map(is_ready, self._selected())):
+                return self._no_endpoint(text)
+            lags = (
+                silence(records, name, *self._span, *_MESSENGERS)
+                for _, name in records.names("nodes")
+            )
+            return self._link(text, next(filter(None, lags), None))
+        return self._stale_rule(f"it had no rule for {obstacle.ip}")
 
-    def _last_local_pod(self) -> str:
-        """Return a clause about what became of the last ready pod on the node."""
-        losses = [
-            change
-            for change in self._pod_changes(self._namespace, self._name)
-            if field(change.before or {}, "spec", "nodeName") == self._node
-            and _is_ready(change.before or {})
-            and not _is_ready(change.after or {})
+    def _no_listener(self, life: PodLife) -> Cause:
+        """Return why the pod that a packet has reached did not accept it."""
+        records, obstacle, pod, at_s = self._records, self._obstacle, life.last, self._at_s
+        subject, port = f"pod {life.called} on {life.node}", obstacle.port
+        containers = [
+            one
+            for one in all_containers(pod)
+            if one in pod["spec"]["containers"] or "restartPolicy" in one
         ]
-        if not losses:
-            return _UNKNOWN
-        records, last = self._records, losses[-1]
-        if last.after and not marks(last):
-            pod = records.state("pods", last.namespace, last.name, self._decided_s) or last.after
-            return f": {state_of(records, pod, self._end_s)}"
-        at = at_text(records.seconds(last.at_ns))
-        return f": pod {last.name} was deleted {at}{self._after_deletion(last)}"
+        holders = [
+            one
+            for one in containers
+            if any(declares(ports_of(one), port, kind) for kind in ("TCP", "UDP"))
+        ]
+        if not holders:
+            cause = self._link(f"{subject} does not listen on port {port}")
+            for index, entry in enumerate(field(self._stored, "spec", "ports", default=())):
+                if obstacle.service and entry.get("targetPort") == port:
+                    return self._mismatch(cause, pod, ("ports", index, "targetPort"))
+            return cause
+        name = max(holders, key=lambda one: bool(one.get("ports")))["name"]
+        if obstacle.stop is Stop.HANGS:
+            hang = behaviour(records, pod, name, "hang-seconds", at_s, FIX_PROGRAM)
+            return self._link(f"{subject} hangs, and still gets calls", hang)
+        if life.mark is not None:
+            text = f"{subject} had stopped, but the proxy of {obstacle.node} still sent calls to it"
+            return self._too_early(life, text, _PROPAGATION_S)
+        attempt, is_running = next(
+            (rest for one, *rest in obstacle.containers if one == name), (0, False)
+        )
+        whole = life_of(records, pod)
+        if not is_running and obstacle.containers:
+            return self._link(
+                f"{subject} refused the call", container_end(records, whole, name, attempt)
+            )
+        earlier = container_end(records, whole, name, attempt - 1) if attempt else None
+        if not is_running:
+            earlier = host_down(records, life.node, self.begin_s - _RECONNECTION_S, self._span[1])
+        slow = behaviour(records, pod, name, "up-seconds", at_s)
+        cause = self._link(
+            f"{subject} got calls before it listened on port {port}", earlier or slow
+        )
+        path = (*container_path(pod, name), "readinessProbe")
+        has_probe = any("readinessProbe" in one for one in holders)
+        return cause if has_probe else by_field(records, cause, pod, path, at_s, "add one")
 
-    def _after_deletion(self, deletion: Change) -> str:
-        """Return a clause about why the node was still used; with advice only if that can help."""
-        from kactors.cluster.cloud import NOTICE_SECONDS  # few runs have a cloud
+    def _mismatch(self, cause: Cause, pod: Object, path: Keys) -> Cause:
+        """Return that the ports of a Service and a pod differ, with the side that a step changed."""
+        ports = ("spec", "containers", 0, "ports")
+        of_pod = by_field(
+            self._records, cause, pod, ports, self._at_s, "declare the Service's targetPort"
+        )
+        of_service = self._by_service(cause, path, "name a port of the pods")
+        times = [one.origin.at_s if one.origin else -inf for one in (of_pod, of_service)]
+        return of_pod if (times[0] or 0) > (times[1] or 0) else of_service
 
-        pod, at_s = deletion.after or {}, self._records.seconds(deletion.at_ns)
-        trouble = self._update_problem(at_s)
-        during = f"; since then, {trouble}" if trouble else ""
-        if self._begin_s - at_s > NOTICE_SECONDS + _PROPAGATION_S:
-            return f", but stale endpoints let the node pass its health checks{during or _UNKNOWN}"
-        notice = f"; health checks take up to {NOTICE_SECONDS:g} s to notice that"
-        if trouble:
-            return notice + during
-        grace_s = field(pod, "metadata", "deletionGracePeriodSeconds", default=0)
-        if grace_s < NOTICE_SECONDS:
-            return f"{notice}, and its grace period was only {grace_s} s"
-        if slow := self._slow_link(ADMIN_HOST):
-            return f"{notice}, and {slow}"
-        sleeps = [field(hook, "sleep", "seconds", default=0) for hook in _pre_stop_hooks(pod)]
-        if min(sleeps, default=0) > NOTICE_SECONDS:
-            return f", and did not answer during its preStop hook{_UNKNOWN}"
-        return notice + (_instant_hook(pod) or ", so the pod needs a longer preStop hook than that")
+    def _no_answer(self, life: PodLife | None) -> Cause:
+        """Return why the host to which a packet was sent has not answered in time."""
+        records, node, host = self._records, self._obstacle.node, self._obstacle.host
+        target = f"pod {life.called} on {host}" if life else host
+        if (
+            self._call.source == ADMIN_HOST
+            and node == ADMIN_HOST
+            and service_named(self._call.name)
+        ):
+            target = f"{host}, to which the load balancer sent the call,"
+        cause = (
+            host_down(records, self._node, *self._span)
+            or way_trouble(records, node, host, *self._span)
+            or actor_down(records, host, [NETWORK_ACTOR], *self._span)
+            or self._delay(self._obstacle.pod_uid, host)
+            or self._effect(lambda fault: fault.kind in {"Drop", "Hold"}, "messages were withheld")
+        )
+        if (
+            life is not None
+            and not is_being_deleted(life.last)
+            and lost_node(records, host, self._at_s)
+        ):
+            self.further_blockers.append(not_replaced(records, life, self._at_s))
+        if not host:
+            return self._link(f"the call did not leave {node}{'' if cause else _UNKNOWN}", cause)
+        return self._link(f"{target} did not answer{'' if cause else _UNKNOWN}", cause)
+
+    def _delay(self, pod_uid: str, host: str) -> Cause | None:
+        """Return the fault that has lost or delayed packets on a hop of the call, if one has."""
+        records, obstacle = self._records, self._obstacle
+        client, hops = (obstacle.node, obstacle.client_uid), (host, self._attempt.dns_host)
+        return (
+            pod_network_trouble(records, pod_uid, lambda *end: end[0] == client[0], *self._span)
+            or slow_link(records, obstacle.node, [host], *self._span)
+            or slow_link(records, self._node, filter(None, (obstacle.node, *hops)), *self._span)
+        )

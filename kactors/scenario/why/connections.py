@@ -7,8 +7,8 @@ from typing import Final
 from kactors import classes
 from kactors.faults.host import ClockDrift, ClockJump
 from kactors.faults.network_fault import NetworkFault
-from kactors.scenario.why.calls import way_problem
-from kactors.scenario.why.objects import Cause
+from kactors.scenario.why.explanation import Cause
+from kactors.scenario.why.nodes import way_trouble
 from kactors.scenario.why.records import Records
 from kactors.transport.endpoint import join_endpoint
 from kactors.transport.streams.base import ConnectionRefused, ConnectionReset
@@ -77,8 +77,8 @@ class FailedConnection:
 
     def _host_problem(self, records: Records) -> str:
         begin_s, end_s = records.seconds(self.begin_ns), records.seconds(self.end_ns)
-        if text := way_problem(records, self.caller_host, self.host, begin_s, end_s):
-            return text
+        if trouble := way_trouble(records, self.caller_host, self.host, begin_s, end_s):
+            return trouble.sentence
         for fault in records.faults_between(begin_s - _RESTART_S, end_s):
             # A fault of other links or of the clock refuses no connection.
             is_harmless = isinstance(fault.fault, NetworkFault | ClockDrift | ClockJump)

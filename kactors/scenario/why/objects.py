@@ -1,15 +1,13 @@
 """Explains deletions and changes of objects by their authors and earlier decisions.
 
 A controller's write is caused by the latest change of its owner object. Its author is traced in the
-same way, until a user, a namespace or a fault is reached.
+same way, until a step, a fault or a user is reached.
 """
 
 from collections.abc import Iterator, Sequence
 from itertools import count
-from math import inf
 from typing import Any, Final
 
-from kactors import classes
 from kactors.api.errors import UnknownKind
 from kactors.api.meta import (
     generation_of,
@@ -27,10 +25,21 @@ from kactors.api.pods import is_terminal
 from kactors.api.redaction import redacted
 from kactors.api.registry import REGISTRY
 from kactors.cluster.pod_killer import FAULT_INJECTOR
-from kactors.cluster.pod_query import PodQuery
-from kactors.faults.services import DeletePods
+from kactors.plain_text import counted
 from kactors.scenario.runner.ground_truth import Change
-from kactors.scenario.why.records import Author, FaultPeriod, Key, Records
+from kactors.scenario.why.explanation import Cause
+from kactors.scenario.why.records import Author, Key, Records
+
+WORKLOAD_KINDS: Final = (
+    "Deployment",
+    "StatefulSet",
+    "DaemonSet",
+    "CronJob",
+    "Job",
+    "ReplicaSet",
+    "ReplicationController",
+)
+"""The kinds of objects with a template of pods, the outer ones first."""
 
 #: Chains of owners are short; a circle of owners must not lead anywhere.
 _DEPTH_MAX: Final = 8
@@ -63,26 +72,6 @@ _CONTROLLERS: Final = {
 }
 #: Written by servers, so that a difference there decides nothing.
 _SKIPPED: Final = ("metadata.managedFields", "metadata.resourceVersion", "metadata.generation")
-
-
-@classes.frozen
-class Cause:
-    """One element in a chain of causes.
-
-    Attributes:
-        at_s: scenario time; None if the record has no time of its own.
-        text: the event, as a sentence without a full stop.
-        source: the record that says so, such as ``audit`` or ``event Preempted``.
-    """
-
-    at_s: float | None
-    text: str
-    source: str
-
-
-def beginning(fault: FaultPeriod) -> Cause:
-    """Return the beginning of a fault as a cause."""
-    return Cause(fault.begin_s, f"the fault {fault.text} began", "fault")
 
 
 def at_text(at_s: float) -> str:
@@ -118,6 +107,11 @@ def thing(resource: str, namespace: str, name: str, obj: Object | None = None) -
     return f"{'pod' if kind == 'Pod' else 'node' if kind == 'Node' else kind} {prefix}{name}"
 
 
+def of_object(obj: Object) -> str:
+    """Return the kind and name of an object."""
+    return thing("", namespace_of(obj), name_of(obj), obj)
+
+
 def of_change(change: Change) -> str:
     """Return the kind and name of a changed object."""
     obj = change.after or change.before
@@ -134,8 +128,8 @@ def _account(author: Author | None) -> str:
 # -- deletions -------------------------------------------------------------------------------------
 
 
-def deletion(records: Records, change: Change, depth: int = 0) -> list[Cause]:
-    """Return the causes of a deletion in order, ending with the deletion itself.
+def deletion(records: Records, change: Change, depth: int = 0) -> Cause:
+    """Return a deletion with its causes.
 
     Args:
         change: the change that marked the object for deletion, or deleted it.
@@ -145,40 +139,55 @@ def deletion(records: Records, change: Change, depth: int = 0) -> list[Cause]:
     at_s, account = records.seconds(change.at_ns), _account(author)
     obj = change.after or change.before or {}
     if author is None:
-        text = f"{subject} was deleted; there is no record of who deleted it"
-        return [Cause(at_s, text, "etcd")]
-    if author.subresource == "eviction":
-        return [Cause(at_s, f"{author_text(author)} evicted {subject}", "audit")]
-    text = f"{author_text(author)} deleted {subject}"
-    first: list[Cause] = []
+        return Cause(at_s, f"{subject} was deleted; there is no record of who deleted it", "etcd")
+    verb = "evicted" if author.subresource == "eviction" else "deleted"
+    text, cause = f"{author_text(author)} {verb} {subject}", records.beginning_of(author.origin)
     if depth < _DEPTH_MAX and account == _NAMESPACES:
         text += f", as namespace {change.namespace} was being deleted"
         if before := ended(records, ("namespaces", "", change.namespace), at_s):
-            first = deletion(records, before, depth + 1)
+            cause = deletion(records, before, depth + 1)
     elif depth < _DEPTH_MAX and account == _COLLECTOR:
         for owner in owners_of(obj):
-            if gone := ended(records, _key_of(owner, change.namespace), at_s, owner["uid"]):
+            if gone := ended(records, key_of(owner, change.namespace), at_s, owner["uid"]):
                 text += f", as its owner {of_change(gone)} was gone"
-                first = deletion(records, gone, depth + 1)
+                cause = deletion(records, gone, depth + 1)
                 break
-    elif author.user == FAULT_INJECTOR:
-        first = [
-            beginning(period)
-            for period in records.faults_between(-inf, at_s)
-            if isinstance(period.fault, DeletePods)
-            and PodQuery.parse(period.fault.pods).matches(obj)
-        ][-1:]
     elif account and not is_terminal(change.before or {}):  # an ended pod goes whatever the spec
-        first = _decisions(records, obj, at_s, depth + 1)
-    return [*first, Cause(at_s, text, "audit")]
+        cause = _decision(records, obj, at_s, depth + 1)
+    return Cause(at_s, text, "audit", cause)
 
 
-def _key_of(reference: Object, namespace: str) -> Key:
-    kind, name = reference.get("kind", "Pod"), reference["name"]
-    resource = REGISTRY.find_kind(reference.get("apiVersion", "v1"), kind)
+def absence(records: Records, key: Key, at_s: float) -> Cause | None:
+    """Return the deletion of an object that was missing at a time; None if it never existed."""
+    end = ended(records, key, at_s)
+    return None if end is None else deletion(records, end)
+
+
+def key_of(obj: Object, namespace: str = "") -> Key:
+    """Return the key of an object, or of the owner in a reference from a namespace."""
+    kind, name = obj.get("kind", "Pod"), obj.get("name") or name_of(obj)
+    namespace = namespace or namespace_of(obj)
+    resource = REGISTRY.find_kind(obj.get("apiVersion", "v1"), kind)
     if resource is None:  # a custom resource is stored under a name that is nearly always this
         return f"{kind.lower()}s", namespace, name
     return resource.plural, namespace if resource.namespaced else "", name
+
+
+def selects(service: Object, pod: Object) -> bool:
+    """Return whether the selector of a Service matches a pod, or the template of one."""
+    selector = field(service, "spec", "selector")
+    is_near = namespace_of(pod) in {"", namespace_of(service)}
+    return bool(selector) and is_near and selector.items() <= labels_of(pod).items()
+
+
+def workload_of(records: Records, obj: Object, at_s: float) -> Object:
+    """Return the outermost workload that controls a pod; the pod itself if none does."""
+    for _ in range(_DEPTH_MAX):
+        reference = owner_of_controller(obj)
+        if reference is None or reference["kind"] not in WORKLOAD_KINDS:
+            break
+        obj = records.last_state(key_of(reference, namespace_of(obj)), at_s) or obj
+    return obj
 
 
 def ended(records: Records, key: Key, until_s: float, uid: str = "") -> Change | None:
@@ -198,8 +207,8 @@ def marks(change: Change) -> bool:
 # -- decisions -------------------------------------------------------------------------------------
 
 
-def _decisions(records: Records, obj: Object, at_s: float, depth: int) -> list[Cause]:
-    """Return the changes of an object's owners that made its controller act.
+def _decision(records: Records, obj: Object, at_s: float, depth: int) -> Cause | None:
+    """Return the change of an object's owner that made its controller act.
 
     Args:
         obj: the deleted object.
@@ -208,25 +217,25 @@ def _decisions(records: Records, obj: Object, at_s: float, depth: int) -> list[C
     """
     owner, namespace = owner_of_controller(obj), namespace_of(obj)
     if owner is None or depth > _DEPTH_MAX:
-        return []
+        return None
     # What was decided before there was the object has not ended it.
-    history = records.history(*_key_of({**obj, "name": name_of(obj)}, namespace))
+    history = records.history(*key_of(obj))
     own = (change.at_ns for change in history if uid_of(change.after or {}) == uid_of(obj))
     created_ns = next(own, 0)
-    for change in records.past(*_key_of(owner, namespace), at_s):
+    for change in records.past(*key_of(owner, namespace), at_s):
         before, after = change.before or {}, change.after or {}
         if change.at_ns < created_ns or not before:
             break
         if after and generation_of(before) != generation_of(after) and not _grows(before, after):
-            return _changed(records, change, depth)
-    state = records.state(*_key_of(owner, namespace), at_s)
+            return write(records, change, depth)
+    state = records.state(*key_of(owner, namespace), at_s)
     earlier = [labels_of(change.before or {}) for change in history if change.at_ns < created_ns]
     is_old = owner["kind"] == "StatefulSet" and earlier[-1:] == [labels_of(obj)]  # same revision
     if is_old and field(state, "spec", "updateStrategy") == {"type": "RollingUpdate"}:
         reason = f"StatefulSet {owner['name']} has no updateStrategy.rollingUpdate"
         text = f"it was created from the old template, as {reason}"
-        return [Cause(records.seconds(created_ns), text, "etcd")]
-    return []
+        return Cause(records.seconds(created_ns), text, "etcd")
+    return None
 
 
 def _grows(before: Object, after: Object) -> bool:
@@ -235,35 +244,48 @@ def _grows(before: Object, after: Object) -> bool:
     return all(path == "replicas" and (new or 0) > (old or 0) for path, old, new in changes)
 
 
-def _changed(records: Records, change: Change, depth: int) -> list[Cause]:
-    """Return the causes of a changed spec, ending with the change."""
-    author = records.author(change)
-    before, after = change.before or {}, change.after or {}
-    fields = list(differences(before.get("spec"), after.get("spec"), "spec"))
-    changes = [
-        f"{path} from {_short_value_text(old)} to {_short_value_text(new)}"
-        for path, old, new in fields[:2]
-    ]
-    more = f" and {len(fields) - 2} more fields" if len(fields) > 2 else ""
-    text = f"{author_text(author)} changed {' and '.join(changes) or 'the spec'}{more}"
+def write(records: Records, change: Change, depth: int = 0) -> Cause:
+    """Return the creation or the update of an object, with its causes."""
+    author, before, after = records.author(change), change.before, change.after or {}
     at_s, account = records.seconds(change.at_ns), _account(author)
-    cause = Cause(at_s, f"{text} of {of_change(change)}", "audit")
+    cause = records.beginning_of(author.origin) if author else None
+    if before is None:
+        return Cause(at_s, f"{author_text(author)} created {of_change(change)}", "audit", cause)
+    fields = [
+        f"{path} from {_short_value_text(old)} to {_short_value_text(new)}"
+        for path, old, new in differences(_written(before), _written(after), kind=kind_of(after))
+    ]
+    more = f" and {counted(len(fields) - 2, 'more field')}" if len(fields) > 2 else ""
+    text = f"{author_text(author)} changed {' and '.join(fields[:2]) or 'the spec'}{more}"
     if account == "horizontal-pod-autoscaler":
-        return [*_autoscaled(records, change, at_s), cause]
-    return [*(_decisions(records, after, at_s, depth + 1) if account else ()), cause]
+        cause = _autoscaled(records, change, at_s)
+    elif account:
+        cause = _decision(records, after, at_s, depth + 1)
+    return Cause(at_s, f"{text} of {of_change(change)}", "audit", cause)
 
 
-def _autoscaled(records: Records, change: Change, at_s: float) -> Iterator[Cause]:
-    """Yield the reason for which an autoscaler changed the number of replicas."""
-    for namespace, name in records.names("horizontalpodautoscalers"):
-        autoscaler = records.state("horizontalpodautoscalers", namespace, name, at_s)
-        target = field(autoscaler, "spec", "scaleTargetRef", "name")
-        if (namespace, target) != (change.namespace, change.name):
-            continue
-        for event in records.events("HorizontalPodAutoscaler", namespace, name):
-            if event.reason == "SuccessfulRescale" and abs(event.at_s - at_s) < 1:
-                text = f"HorizontalPodAutoscaler {name}: {event.message}"
-                yield Cause(event.at_s, text, f"event {event.reason}")
+def _written(obj: Object) -> Object:
+    """Return the parts of an object that people write."""
+    return {**obj, "metadata": {"labels": labels_of(obj)}, "status": None}
+
+
+def autoscaler_of(records: Records, workload: Object, at_s: float) -> Object | None:
+    """Return the HorizontalPodAutoscaler of a workload, if it had one at a time."""
+    for autoscaler in records.objects("horizontalpodautoscalers", namespace_of(workload), at_s):
+        target = field(autoscaler, "spec", "scaleTargetRef")
+        if (target["kind"], target["name"]) == (kind_of(workload), name_of(workload)):
+            return autoscaler
+    return None
+
+
+def _autoscaled(records: Records, change: Change, at_s: float) -> Cause | None:
+    """Return the reason for which an autoscaler changed the number of replicas."""
+    name = name_of(autoscaler_of(records, change.after or {}, at_s) or {})
+    for event in records.events("HorizontalPodAutoscaler", change.namespace, name):
+        if event.reason == "SuccessfulRescale" and abs(event.at_s - at_s) < 1:
+            text = f"HorizontalPodAutoscaler {name}: {event.message}"
+            return Cause(event.at_s, text, f"event {event.reason}")
+    return None
 
 
 def _short_value_text(value: Any) -> str:

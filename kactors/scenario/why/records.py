@@ -1,14 +1,15 @@
-"""The records that explanations are based on: objects, authors, events, hosts and faults.
+"""The records that explanations are based on, each made where something is decided.
 
-Nothing is inferred: changes come from the revisions that etcd has applied, authors from the
-apiservers' audit log, events from the API, and faults from the injector. If there is no record, the
-cause stays unexplained.
+Changes come from the revisions that etcd has applied, and their authors from the apiservers' audit
+log. Steps and faults announce their writes and kills, the scheduler its rejections, and components
+their Events, even if these never reach the API. If there is no record, the cause stays unexplained.
 """
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 from math import inf
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from kactors import classes
 from kactors.actors import Actor
@@ -21,8 +22,17 @@ from kactors.apiserver.server import ApiServer
 from kactors.faults.checks import as_call
 from kactors.faults.fault import Fault
 from kactors.faults.network_fault import NetworkFault
+from kactors.node.runtime.cri import ContainerStatus
+from kactors.scenario.places import Places
 from kactors.scenario.runner.ground_truth import Change
+from kactors.scenario.why.explanation import Cause
+from kactors.scheduler.algorithm import FitError
+from kactors.scheduler.framework.cycle_state import CycleState
+from kactors.scheduler.framework.framework import Framework
+from kactors.scheduler.scheduler import Scheduler
 from kactors.transport.link import LinkRule
+from kactors.transport.streams.sim.pod_links import LinkEnd
+from kactors.wire import decode
 
 if TYPE_CHECKING:
     from kactors.scenario.runner.timeline import HostSpan, Overload
@@ -30,7 +40,23 @@ if TYPE_CHECKING:
 #: Maximum changes that are kept besides each object's last, and delete requests for each object.
 _CHANGES_MAX: Final = 30_000
 _DELETIONS_MAX: Final = 12
-_EVENTS_MAX: Final = 50
+_EVENTS_MAX: Final = 200
+#: Maximum nodes whose rejections of a pod are recorded, so that the cost does not grow with them.
+_NODES_MAX: Final = 50
+#: The filters that are asked about a node that an earlier one has rejected. They have no effects.
+_PLAIN_FILTERS: Final = frozenset(
+    {
+        "InterPodAffinity",
+        "NodeAffinity",
+        "NodePorts",
+        "NodeResourcesFit",
+        "PodTopologySpread",
+        "TaintToleration",
+        "VolumeBinding",
+        "VolumeRestrictions",
+        "VolumeZone",
+    }
+)
 #: Kinds that say nothing of their own about a pod.
 _LEFT_OUT: Final = ("leases", "endpoints", "endpointslices", "controllerrevisions")
 _WRITES: Final = ("create", "update", "patch", "delete", "deletecollection")
@@ -59,6 +85,7 @@ class Author:
         subresource: for instance ``eviction``; empty for the object itself.
         revision: the revision of the written object; 0 if unknown.
         at_ns: true time of the answer.
+        origin: the step that has requested it, or the owner of the fault; None for other writes.
     """
 
     user: str
@@ -67,6 +94,7 @@ class Author:
     subresource: str
     revision: int
     at_ns: int
+    origin: Any = None
 
     @property
     def deletes(self) -> bool:
@@ -84,17 +112,50 @@ class RecordedEvent:
 
 
 @classes.frozen
+class Rejections:
+    """An attempt to schedule a pod that no node has taken.
+
+    Attributes:
+        text: the scheduler's message, which has only the first objection to each node.
+        nodes: the messages of all the filters that object to each node, by the filter's name.
+    """
+
+    at_ns: int
+    text: str
+    nodes: Mapping[str, Mapping[str, str]]
+
+
+@classes.frozen
+class Refusal:
+    """A write of a step that the API has refused."""
+
+    step: Any
+    at_ns: int
+    message: str
+
+
+@classes.frozen
 class FaultPeriod:
-    """The period in which a fault was active; ``end_s`` is None while it is."""
+    """The period in which a fault was active; ``end_s`` is None while it is.
+
+    Attributes:
+        planned, owner: as in `FiredFault`.
+    """
 
     fault: Fault
     begin_s: float
     end_s: float | None
+    planned: Fault | None = None
+    owner: str = ""
 
     @property
     def text(self) -> str:
         """The fault without its times, such as ``Crash('n1')``."""
         return fault_text(self.fault)
+
+    def stops(self, host: str, actors: Iterable[str]) -> bool:
+        """Return whether the fault is one of a host's actors with these names."""
+        return getattr(self.fault, "address", "") in [f"{host}/{actor}" for actor in actors]
 
     def parts(self, host: str, others: Iterable[str]) -> bool:
         """Return whether the fault disconnects a host from some of the others."""
@@ -157,8 +218,19 @@ def _state(resource: str, obj: Object) -> object:
     if resource == "nodes":  # without a generation, and with signs of life
         ready, spec = get_condition(obj, "Ready") or {}, obj.get("spec") or {}
         states = [ready.get("status"), ready.get("reason")]
-        return spec.get("taints"), spec.get("unschedulable"), is_being_deleted(obj), states
-    return generation_of(obj) or obj.get("spec"), is_being_deleted(obj)  # Services have none
+        return (
+            spec.get("taints"),
+            spec.get("unschedulable"),
+            is_being_deleted(obj),
+            labels_of(obj),
+            states,
+        )
+    version = generation_of(obj) or obj.get("spec")  # Services have no generation
+    return version, is_being_deleted(obj), labels_of(obj), [*(obj.get("data") or ())]
+
+
+def _source_of(event: Object) -> tuple[str, str]:
+    return event.get("reportingComponent", ""), event.get("reportingInstance", "")
 
 
 def container_statuses(pod: Object) -> list[Object]:
@@ -179,6 +251,10 @@ class Records:
         faults: returns the faults that have struck so far.
         host_spans: returns when hosts were down or paused.
         overloads: returns when masters lacked processor time or memory.
+        places: where the parts of the scenario are written.
+        manifests: the objects of the scenario's workload and setup.
+        pod_faults: the owners of the faults that packets have met, by their sender and receiver.
+        refusals: the latest refused write of a step, by its object, until one succeeds.
     """
 
     def __init__(
@@ -189,6 +265,10 @@ class Records:
         self.overloads: Callable[[], Iterable[Overload]] = tuple
         self.on_forbidden: list[Callable[[User, ApiRequest], None]] = []
         self.masters = masters
+        self.places = Places()
+        self.manifests: Sequence[Object] = ()
+        self.pod_faults: Mapping[tuple[LinkEnd, LinkEnd], Iterable[str]] = {}
+        self.refusals: dict[Key, Refusal] = {}
         self.redactor = Redactor()
         self._clock = clock
         self._order: deque[tuple[Key, Change]] = deque()
@@ -196,46 +276,96 @@ class Records:
         self._authors: dict[int, Author] = {}
         self._deletions: dict[Key, deque[Author]] = {}
         self._events: dict[Key, deque[tuple[int, Object]]] = {}
+        self._event_sources: set[tuple[str, str]] = set()
+        self._requests: dict[tuple[Key, str, bytes], Any] = {}
+        self._steps: list[tuple[Any, int]] = []
+        self._kills: dict[tuple[str, str, int], tuple[str, int]] = {}
+        self._rejections: dict[str, deque[Rejections]] = {}
         self._now_ns = now_ns
 
     # -- following -----------------------------------------------------------------------
 
     def made(self, host: str, actor: Actor) -> None:
-        """Record the audit events of an apiserver; called with each new actor."""
+        """Record the decisions of an apiserver or a scheduler; called with each new actor."""
         del host
         if isinstance(actor, ApiServer):
             actor.audit.append(self.answered)
+        elif isinstance(actor, Scheduler):
+            actor.on_unschedulable.append(self._record_rejections)
+
+    def requested(self, origin: Any, request: ApiRequest) -> None:
+        """Record that a write comes from a step, or from the fault with an owner."""
+        key = (request.resource, request.namespace, request.name)
+        self._requests[key, request.verb, request.body] = origin
+        if not (isinstance(origin, str) or any(origin is step for step, _ in self._steps)):
+            self._steps.append((origin, self._now_ns()))
+
+    def killed(self, owner: str, container: ContainerStatus) -> None:
+        """Record that a fault ends a container."""
+        key = (container.pod_uid, container.name, container.attempt)
+        self._kills.setdefault(key, (owner, self._now_ns()))
+
+    def _record_rejections(self, framework: Framework, state: CycleState, error: FitError) -> None:
+        """Record all objections to each node, so that one of them is not taken for the only one."""
+        earlier = self._rejections.setdefault(error.pod.uid, deque(maxlen=_DELETIONS_MAX))
+        if earlier and earlier[-1].text == str(error):
+            return
+        nodes: dict[str, dict[str, str]] = {}
+        snapshot = framework.handle.snapshot
+        for name, first in () if error.pre_filter_message else islice(error.statuses, _NODES_MAX):
+            if (node := snapshot.get(name)) is not None:
+                others = framework.rejections(state, error.pod, node, _PLAIN_FILTERS)
+                nodes[name] = {status.plugin: status.message for status in (first, *others)}
+        earlier.append(Rejections(self._now_ns(), str(error), nodes))
+        if len(self._rejections) > _CHANGES_MAX:
+            del self._rejections[next(iter(self._rejections))]
 
     def answered(self, user: User, request: ApiRequest, response: ApiResponse) -> None:
         """Record the author of a write, and report requests that lack rights."""
         if response.code == 403 and b" cannot " in response.body:  # admission says 403, too
             for listener in self.on_forbidden:
                 listener(user, request)
+        if request.verb not in _WRITES:
+            return
+        key = (request.resource, request.namespace, request.name)
+        origin = None
+        if self._requests and not user.name.startswith("system:"):
+            origin = self._requests.pop((key, request.verb, request.body), None)
+        if origin is not None:
+            self._record_answer_to_step(origin, key, response)
         if (
-            request.verb not in _WRITES
-            or response.code >= 300
+            response.code >= 300
             or request.subresource == "status"
             or request.resource in {"events", *_LEFT_OUT}
         ):
             return
         agent = request.origin.user_agent.partition("/")[0] if request.origin else ""
-        author = Author(
-            user.name, agent, request.verb, request.subresource, response.revision, self._now_ns()
-        )
+        verb, revision, now_ns = request.verb, response.revision, self._now_ns()
+        author = Author(user.name, agent, verb, request.subresource, revision, now_ns, origin)
         if author.revision:
             # A later write that changes nothing is answered with the same revision.
             self._authors.setdefault(author.revision, author)
             if len(self._authors) > _CHANGES_MAX:
                 del self._authors[next(iter(self._authors))]
         if author.deletes:
-            key = (request.resource, request.namespace, request.name)
             self._deletions.setdefault(key, deque(maxlen=_DELETIONS_MAX)).append(author)
+
+    def _record_answer_to_step(self, step: Any, key: Key, response: ApiResponse) -> None:
+        self.refusals.pop(key, None)
+        if response.code >= 400 and not isinstance(step, str):
+            status = decode(response.body)
+            causes = [cause.get("message") for cause in field(status, "details", "causes") or ()]
+            message = status.get("message", "")
+            message = " ".join(
+                [message, *(text for text in causes if text and text not in message)]
+            )
+            self.refusals[key] = Refusal(step, self._now_ns(), self.redactor.mask(message))
 
     def changed(self, change: Change) -> None:
         """Record a change that may affect pods."""
         resource = change.resource
         if resource == "events":
-            if change.after is not None:
+            if change.after is not None and _source_of(change.after) not in self._event_sources:
                 self.record_event(change.after)
             return
         if resource in _LEFT_OUT:
@@ -267,8 +397,13 @@ class Records:
                 del self._changes[oldest]
                 self._deletions.pop(oldest, None)
 
+    def emitted(self, event: Object) -> None:
+        """Record an Event at its source, whose stored Events are then only late copies."""
+        self._event_sources.add(_source_of(event))
+        self.record_event(event)
+
     def record_event(self, event: Object) -> None:
-        """Record an Event that has just been stored, or was kept out of the store."""
+        """Record an Event of this instant."""
         about = event.get("involvedObject") or event.get("regarding") or {}
         key = (about.get("kind", ""), about.get("namespace", ""), about.get("name", ""))
         self._events.setdefault(key, deque(maxlen=_EVENTS_MAX)).append((self._now_ns(), event))
@@ -298,6 +433,15 @@ class Records:
     def state(self, resource: str, namespace: str, name: str, at_s: float) -> Object:
         """Return an object as it was at a time; empty if it did not exist."""
         return next((last.after or {} for last in self.past(resource, namespace, name, at_s)), {})
+
+    def last_state(self, key: Key, at_s: float) -> Object:
+        """Return an object as it was at a time, or before its deletion; empty if it never was."""
+        return next((last.after or last.before or {} for last in self.past(*key, at_s)), {})
+
+    def objects(self, resource: str, namespace: str, at_s: float) -> Iterator[Object]:
+        """Yield the objects of a namespace as they were at a time."""
+        names = [key for key in self.names(resource) if key[0] == namespace]
+        return filter(None, (self.state(resource, *key, at_s) for key in names))
 
     def pod(self, uid: str) -> Object:
         """Return the last known state of the pod with a uid; empty if there was none."""
@@ -334,6 +478,36 @@ class Records:
             )
             for at_ns, event in self._events.get((kind, namespace, name), ())
         ]  # fmt: skip
+
+    def rejections(self, uid: str, at_s: float) -> Rejections | None:
+        """Return the latest attempt to schedule a pod that had failed by a time."""
+        attempts = reversed(self._rejections.get(uid, ()))
+        return next((last for last in attempts if self.seconds(last.at_ns) <= at_s), None)
+
+    def kill(self, uid: str, container: str, attempt: int) -> tuple[float, Cause | None] | None:
+        """Return when a fault has ended an instance of a container, and that fault, if one has."""
+        noted = self._kills.get((uid, container, attempt))
+        return None if noted is None else (self.seconds(noted[1]), self.beginning_of(noted[0]))
+
+    def step(self, summary: str) -> Any:
+        """Return the latest step with a summary that has written something; None without one."""
+        return next((step for step, _ in reversed(self._steps) if step.summary == summary), None)
+
+    def beginning(self, period: FaultPeriod) -> Cause:
+        """Return the beginning of a fault as a cause."""
+        position = self.places.position(period.planned or period.fault)
+        return Cause(period.begin_s, f"the fault {period.text} began", "fault", None, *position)
+
+    def beginning_of(self, origin: Any) -> Cause | None:
+        """Return the beginning of a step, or of the fault with an owner; None for neither."""
+        if isinstance(origin, str):
+            periods = (period for period in self.faults() if period.owner == origin)
+            return next(map(self.beginning, periods), None)
+        for step, at_ns in self._steps:
+            if step is origin:
+                text, position = f"the step {step.summary} began", self.places.position(step)
+                return Cause(self.seconds(at_ns), text, "step", None, *position)
+        return None
 
     def faults_between(self, begin_s: float, end_s: float) -> list[FaultPeriod]:
         """Return the faults that were active at some time in a span."""

@@ -1,10 +1,11 @@
-"""Explains why pods are not started or not ready, with remedies.
+"""Explains why a pod is not ready, from what its kubelet and the controllers have noted."""
 
-The reasons are those that the scheduler, the volume binder, the kubelet and controllers report.
-"""
-
+import re
+from fnmatch import fnmatchcase
 from math import inf
 from typing import Final
+
+import attrs
 
 from kactors.api.meta import (
     get_condition,
@@ -12,16 +13,34 @@ from kactors.api.meta import (
     is_true,
     name_of,
     namespace_of,
-    owners_of,
     uid_of,
 )
 from kactors.api.objects import Object, field
-from kactors.api.pods import is_terminal
-from kactors.scenario.why.nodes import down_or_cut_off, node_trouble, not_ready
-from kactors.scenario.why.objects import Cause
+from kactors.api.pods import all_containers, is_terminal
+from kactors.scenario.manifest_files import leaves_of
+from kactors.scenario.places import Keys
+from kactors.scenario.why.containers import (
+    FIX_PROGRAM,
+    container_end,
+    ended_attempt,
+    last_end,
+    probe_failure,
+    termination,
+)
+from kactors.scenario.why.explanation import Cause
+from kactors.scenario.why.lives import kubelet_end, life_of
+from kactors.scenario.why.nodes import (
+    control_plane_outage,
+    effect_of,
+    full_disk,
+    lost_node,
+    not_ready,
+)
+from kactors.scenario.why.objects import absence, workload_of, write
 from kactors.scenario.why.records import RecordedEvent, Records, container_statuses
+from kactors.scenario.why.scheduling import claims_of, without_node
+from kactors.scenario.why.settings import behaviour, by_field, container_path
 
-_DELETED: Final = "it is being deleted"
 #: The reasons of Events about problems that keep all containers of a pod from starting.
 _PREPARING: Final = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
 #: The reasons of Events that explain why a scheduled pod does not start.
@@ -29,72 +48,11 @@ _STARTING: Final = (*_PREPARING, "Failed", "ErrImageNeverPull", "InspectFailed",
 #: The reasons for which a container without a problem waits.
 _ORDINARY_WAITS: Final = frozenset({None, "PodInitializing", "ContainerCreating"})
 _REPEATED: Final = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName")
-#: Fragments of the scheduler's and the kubelet's messages, each with its remedy.
-_REMEDIES: Final = (
-    ("Too many pods", "add nodes, or raise the limit of pods of a node"),
-    ("Insufficient", "add nodes, free resources on them, or lower the pod's requests"),
-    ("unbound immediate PersistentVolumeClaims", "create a PersistentVolume or a StorageClass"),
-    ("didn't find available persistent volumes", "create a PersistentVolume that fits"),
-    ("exceed max volume count", "add nodes, or use fewer volumes on each"),
-    ("node affinity/selector", "label a node to match the pod, or change its selector"),
-    ("were unschedulable", "uncordon a node"),
-    ("free ports", "use another hostPort, or add nodes"),
-    ("anti-affinity", "add nodes, or loosen the anti-affinity"),
-    ("pod affinity", "run the pods that it wants to be near, or loosen the affinity"),
-    ("topology spread", "add nodes in the zones that lack them, or loosen the constraint"),
-    ("PersistentVolume's node affinity", "add a node that can reach its volume"),
-    # After the other filters: lost nodes and reserved ones are tainted, whatever the pod lacks.
-    ("untolerated taint", "bring back a node that is lost, or else remove or tolerate the taint"),
-    ("scheduling gates", "remove the gates in spec.schedulingGates"),
-    ("Multi-Attach", "use the strategy Recreate, or a ReadWriteMany volume"),
-    ('configmap "', "create the ConfigMap that the pod names"),
-    ('secret "', "create the Secret that the pod names"),
-    ("no space left on device", "free space on the node's disk"),
-    ("pull image", "push the image to its registry, or correct its name or tag"),
-    ("OOMKilled", "raise the memory limit of the container, or let it use less"),
-    ("low on resource", "let the pod request what it uses, or give the node more"),
-    ("local storage usage", "raise the limit, or write less"),
-)  # fmt: skip
-
-
-def short(message: str) -> str:
-    """Return the part of a scheduler message about nodes, without preemption."""
-    for note in (" no new claims to deallocate", ", preemption: ", " preemption: "):
-        message = message.partition(note)[0]
-    return message.rstrip(". ,")
-
-
-def remedy_for(message: str) -> str:
-    """Return the remedy for a message of the scheduler or kubelet; empty if unknown."""
-    return next((remedy for part, remedy in _REMEDIES if part in message), "")
-
-
-def _claim_problem(records: Records, pod: Object, at_s: float) -> tuple[str, str] | None:
-    """Return why a claim of a pod is not bound at a time, with a remedy."""
-    namespace = namespace_of(pod)
-    for volume in field(pod, "spec", "volumes", default=()):
-        name = field(volume, "persistentVolumeClaim", "claimName", default="")
-        if "ephemeral" in volume:
-            name = f"{name_of(pod)}-{volume['name']}"
-        claim = records.state("persistentvolumeclaims", namespace, name, at_s)
-        if name and not claim:
-            return f"there is no PVC {name}", f"create the PersistentVolumeClaim {name}"
-        if claim and not field(claim, "spec", "volumeName"):
-            events = records.events("PersistentVolumeClaim", namespace, name)
-            if events and events[-1].reason in {"WaitForFirstConsumer", "WaitForPodScheduled"}:
-                continue  # it waits for the pod, and not the pod for it
-            detail = f": {events[-1].message}" if events else ""
-            remedy = _claim_remedy(field(claim, "spec", "storageClassName"))
-            return f"PVC {name} is not bound{detail}", remedy
-    return None
-
-
-def _claim_remedy(wanted: str | None) -> str:
-    if wanted:
-        return f"create the StorageClass {wanted}, check its provisioner, or name another class"
-    if wanted == "":
-        return "create a PersistentVolume without a class that fits, or set a class in the PVC"
-    return "create a default StorageClass, or a PersistentVolume that fits"
+#: The messages about a missing ConfigMap or Secret, and about a missing key in one.
+_NO_OBJECT: Final = re.compile(r'(configmap|secret) "(.+?)" not found', re.IGNORECASE)
+_NO_KEY: Final = re.compile(r"find key (\S+) in \w+ \S+/(\S+)|(\S+) has no key (\S+)")
+#: A probe that begins later than this is proposed for a change.
+_LONG_DELAY_S: Final = 10
 
 
 def phase_text(pod: Object) -> str:
@@ -103,55 +61,66 @@ def phase_text(pod: Object) -> str:
     return "is running and not ready" if phase == "Running" else f"is {phase.lower()}"
 
 
-def state_of(records: Records, pod: Object, at_s: float = inf) -> str:
-    """Return an unready pod's name and state at a time, with the reason and a remedy."""
-    state, why = phase_text(pod), problem_of(records, pod, at_s)
+def states_of(records: Records, pod: Object, at_s: float = inf) -> list[Cause]:
+    """Return the state of an unready pod at a time, once for each of its causes."""
+    at_s, name = min(at_s, records.now_s), name_of(pod)
+    state = "is being deleted" if is_being_deleted(pod) else phase_text(pod)
+    if trouble := trouble_around(records, pod, at_s):
+        text = f"pod {name} {state} on node {pod['spec']['nodeName']}"
+        return [Cause(None, text, "node", trouble)]
     if is_being_deleted(pod):
-        state, why = "is being deleted", "" if why == _DELETED else why
-    return f"pod {name_of(pod)} {state}" + (f": {why}" if why else "")
+        return [_slow_end(records, pod, Cause(None, f"pod {name} {state}", "etcd"), at_s)]
+    reasons = _reasons(records, pod, at_s)
+    return [attrs.evolve(one, text=f"pod {name} {state}: {one.text}") for one in reasons]
 
 
-def problem_of(records: Records, pod: Object, at_s: float = inf) -> str:
-    """Return why a pod is not ready at a time, with a remedy; empty if it is unknown."""
-    if trouble := trouble_around(records, pod, min(at_s, records.now_s)):
-        return trouble[-1].text
-    reason, remedy = reason_of(records, pod, at_s)
-    return f"{reason} ({remedy})" if reason and remedy else reason
+def reason_of(records: Records, pod: Object, at_s: float = inf) -> str:
+    """Return why a pod is not ready at a time, by default now, in the words of Kubernetes."""
+    if is_being_deleted(pod):
+        return "it is being deleted"
+    return _reasons(records, pod, min(at_s, records.now_s))[0].text
 
 
-def trouble_around(records: Records, pod: Object, at_s: float) -> list[Cause]:
-    """Return the problems of a pod's node, and of the masters unless the pod has its own."""
+def problem_of(records: Records, pod: Object) -> str:
+    """Return the trouble of a pod's node, or else `reason_of`."""
+    trouble = trouble_around(records, pod, records.now_s)
+    return reason_of(records, pod) if trouble is None else trouble.text
+
+
+def trouble_around(records: Records, pod: Object, at_s: float) -> Cause | None:
+    """Return the problem of a pod's node, or of the masters unless the pod has its own."""
     node = field(pod, "spec", "nodeName", default="")
-    causes = down_or_cut_off if _own_problem(records, pod, at_s) else node_trouble
-    return causes(records, node, at_s) if node else []
+    if not node:
+        return None
+    if lost := lost_node(records, node, at_s):
+        return lost
+    return None if _own_problem(records, pod, at_s) else control_plane_outage(records, at_s)
 
 
-def reason_of(records: Records, pod: Object, at_s: float = inf) -> tuple[str, str]:
-    """Return why a pod is not ready at a time, by default now, and a remedy; empty if unknown."""
-    if is_being_deleted(pod):
-        return _DELETED, ""
+def _reasons(records: Records, pod: Object, at_s: float) -> list[Cause]:
     if not field(pod, "spec", "nodeName", default=""):
-        return _without_node(records, pod, at_s)
-    return _own_problem(records, pod, at_s) or (_reason_in_status(records, pod), "")
+        return without_node(records, pod, at_s)
+    return [_own_problem(records, pod, at_s) or _reason_in_status(records, pod, at_s)]
 
 
-def _own_problem(records: Records, pod: Object, at_s: float) -> tuple[str, str] | None:
-    """Return the problem that the kubelet has reported of a pod, with a remedy."""
-    if field(pod, "status", "phase") == "Failed" and (message := field(pod, "status", "message")):
-        return f"{field(pod, 'status', 'reason', default='Failed')}: {message.rstrip('. ')}", ""
+def _own_problem(records: Records, pod: Object, at_s: float) -> Cause | None:
+    """Return the problem that the kubelet has reported of a pod."""
     events = _current_events(records, pod, at_s)
-    if evictions := [event for event in events if event.reason == "Evicted"]:
-        return f"Evicted: {evictions[-1].message.rstrip('. ')}", ""  # the phase follows later
+    ends = [("Evicted", event.message) for event in events if event.reason == "Evicted"]
+    if field(pod, "status", "phase") == "Failed" and (message := field(pod, "status", "message")):
+        ends.append((field(pod, "status", "reason", default="Failed"), message))
+    if ends:  # after an eviction, the phase follows later
+        text = f"{ends[-1][0]}: {ends[-1][1].rstrip('. ')}"
+        return kubelet_end(records, pod, Cause(None, text, "status of the pod"), at_s)
     if is_true(pod, "ContainersReady"):
         return None
     statuses, inits = container_statuses(pod), field(pod, "status", "initContainerStatuses") or ()
     for status in statuses:
         ended, again = termination(records, status), _backs_off(status, events)
-        blocks = status in inits and not status.get("ready") and _has_failed(status)
+        blocks = status in inits and not status.get("ready") and last_end(status).get("exitCode")
         if ended and (again or blocks):
-            # What follows the colon is the container's own message.
-            remedy = remedy_for(ended.partition(":")[0]) or "see the last lines of its log"
-            return f"CrashLoopBackOff: {ended}" if again else ended, remedy
+            end = _end_of(records, pod, status)
+            return _instead_of(end, f"CrashLoopBackOff: {ended}" if again else ended)
     running = ["running" in (status.get("state") or {}) for status in statuses[len(inits) :]]
     if running and all(running):
         # All containers have started, and only these probes decide whether they are ready.
@@ -160,28 +129,229 @@ def _own_problem(records: Records, pod: Object, at_s: float) -> tuple[str, str] 
     if attaching and attaching[-1].reason == "FailedAttachVolume":
         events = attaching[-1:]  # the kubelet's FailedMount only says that it is still waiting
     for event in reversed(events):
+        if event.reason == "Unhealthy":
+            return _failed_probe(records, pod, event)
         # What the kubelet repeats after that says less: "Error: ImagePullBackOff".
-        if event.reason in {*_STARTING, "Unhealthy"} and not event.message.endswith(_REPEATED):
-            return f"{event.reason}: {event.message}", remedy_for(event.message)
+        if event.reason in _STARTING and not event.message.endswith(_REPEATED):
+            cause = Cause(None, f"{event.reason}: {event.message}", f"event {event.reason}")
+            return _failed_start(records, pod, cause, at_s)
     if events and events[-1].reason == "Pulling":
-        return events[-1].message, ""
+        name = _container_in(pod, events[-1].message)
+        slow = behaviour(records, pod, name, "pull-seconds", at_s)
+        return Cause(None, events[-1].message, "event Pulling", slow)
     return None
 
 
-def _reason_in_status(records: Records, pod: Object) -> str:
-    """Return why a pod is not ready according to its conditions; empty if it is ready."""
+def _end_of(records: Records, pod: Object, status: Object) -> Cause:
+    return container_end(records, life_of(records, pod), status["name"], ended_attempt(status))
+
+
+def _instead_of(end: Cause, text: str) -> Cause:
+    """Return a state that follows from the end of a container, without saying the same twice."""
+    if end.source == "status of the pod":
+        return attrs.evolve(end, at_s=None, text=text)
+    return Cause(None, text, "status of the pod", end)
+
+
+def _failed_probe(records: Records, pod: Object, event: RecordedEvent) -> Cause:
+    """Return a failed probe, or the kills by another probe that keep the container from starting."""
+    probe = f"{event.message.split()[0].lower()}Probe"
+    probed = [container["name"] for container in all_containers(pod) if probe in container]
+    unready = [
+        one for one in container_statuses(pod) if one["name"] in probed and not one.get("ready")
+    ]
+    name = unready[0]["name"] if unready else next(iter(probed), "")
+    failure = attrs.evolve(probe_failure(records, pod, name, event), at_s=None)
+    is_starting = "connection refused" in event.message
+    if unready and is_starting and last_end(unready[0]):
+        return Cause(None, failure.text, failure.source, _end_of(records, pod, unready[0]))
+    return failure
+
+
+def _container_in(pod: Object, message: str) -> str:
+    """Return the container whose image or name is in a message; by default the first one."""
+    containers = all_containers(pod)
+    named = (
+        container
+        for container in containers
+        if f'"{container.get("image")}"' in message or f"container: {container['name']})" in message
+    )
+    return str(next(named, pod["spec"]["containers"][0])["name"])
+
+
+def _failed_start(records: Records, pod: Object, cause: Cause, at_s: float) -> Cause:
+    """Return why a kubelet cannot start a container, with the field or the fault behind that."""
+    message, node = cause.text, pod["spec"]["nodeName"]
+    name = _container_in(pod, message)
+    container = container_path(pod, name)
+    if match := _NO_OBJECT.search(message):
+        key = (f"{match[1].lower()}s", namespace_of(pod), match[2])
+        cause = attrs.evolve(cause, cause=absence(records, key, at_s))
+        advice = "" if cause.cause else f"create {match[2]}, or name another one"
+        return by_field(records, cause, pod, _reference(pod, match[2]), at_s, advice)
+    if match := _NO_KEY.search(message):
+        wanted, holder = match[1] or match[4], match[2] or match[3]
+        cause = attrs.evolve(cause, cause=_removal_of_key(records, pod, holder, wanted, at_s))
+        advice = "" if cause.cause else f"add this key to {holder}, or name another one"
+        return by_field(records, cause, pod, _reference(pod, wanted, "key"), at_s, advice)
+    if "no space left" in message:
+        return attrs.evolve(cause, cause=full_disk(records, node, at_s))
+    if "pull policy of Never" in message:
+        path, advice = (*container, "imagePullPolicy"), "let the kubelet pull the image"
+    elif "runAsNonRoot" in message or "runAsUser" in message:
+        own = "securityContext" in pod["spec"][container[1]][container[2]]
+        path = (*(container if own else ("spec",)), "securityContext")
+        advice = "give a runAsUser other than 0"
+    elif "image" in message.lower():
+        if "not found" not in message and (
+            flaky := behaviour(records, pod, name, "pull-failure", at_s)
+        ):
+            return attrs.evolve(cause, cause=flaky)
+        path, advice = (*container, "image"), "correct its name or tag, or push the image"
+    elif "Multi-Attach" in message:
+        return _taken_volume(records, pod, cause, at_s)
+    else:
+        return attrs.evolve(cause, cause=_volume_fault(records, pod, "VolumeLost", at_s))
+    return by_field(records, cause, pod, path, at_s, advice)
+
+
+def _reference(pod: Object, value: str, key: str = "") -> Keys:
+    """Return the path of the field in which a pod names a ConfigMap or a Secret, or a key."""
+    for path, member in leaves_of(pod["spec"], ("spec",)):
+        is_reference = (
+            path[-1] == key if key else bool(re.search("Ref|onfigMap|secret", str(path[-2])))
+        )
+        if member == value and is_reference:
+            return path
+    return ("spec",)
+
+
+def _removal_of_key(
+    records: Records, pod: Object, holder: str, key: str, at_s: float
+) -> Cause | None:
+    for resource in ("configmaps", "secrets"):
+        for change in records.past(resource, namespace_of(pod), holder, at_s):
+            if change.after and key in field(change.before or {}, "data", default=()):
+                return write(records, change)
+    return None
+
+
+def _taken_volume(records: Records, pod: Object, cause: Cause, at_s: float) -> Cause:
+    """Return why another node keeps a ReadWriteOnce volume of a pod."""
+    claims = {name for _, name in claims_of(pod)}
+    for other in records.objects("pods", namespace_of(pod), at_s):
+        node = field(other, "spec", "nodeName", default="")
+        if node not in {"", pod["spec"]["nodeName"]} and claims & {
+            name for _, name in claims_of(other)
+        }:
+            if lost := lost_node(records, node, at_s):
+                return attrs.evolve(cause, cause=lost)
+            if is_being_deleted(other):
+                return attrs.evolve(cause, cause=states_of(records, other, at_s)[0])
+    workload = workload_of(records, pod, at_s)
+    if field(workload, "spec", "replicas", default=1) > 1:
+        path, advice = ("spec", "replicas"), "run one replica, or use a ReadWriteMany volume"
+    else:
+        path, advice = ("spec", "strategy"), "use Recreate, or a ReadWriteMany volume"
+    return by_field(records, cause, workload, path, at_s, advice) if workload is not pod else cause
+
+
+def _volume_fault(records: Records, pod: Object, kind: str, at_s: float) -> Cause | None:
+    claims = [f"{namespace_of(pod)}/{name}" for _, name in claims_of(pod)]
+    return effect_of(
+        records,
+        (at_s, at_s),
+        lambda period: (
+            period.fault.kind == kind
+            and any(fnmatchcase(claim, getattr(period.fault, "claim", "")) for claim in claims)
+        ),
+        "its volume has failed",
+    )
+
+
+def _slow_end(records: Records, pod: Object, state: Cause, at_s: float) -> Cause:
+    """Return that a pod is being deleted, with what delays that."""
+    if pod["metadata"].get("finalizers") and is_terminal(pod):
+        path, advice = ("metadata", "finalizers"), "remove it, or run its controller"
+        return by_field(records, state, pod, path, at_s, advice)
+    if stuck := _volume_fault(records, pod, "VolumeStuck", at_s):
+        return attrs.evolve(state, cause=stuck)
+    grace_s = pod["metadata"].get("deletionGracePeriodSeconds", 0)
+    for container in pod["spec"]["containers"]:
+        if field(container, "lifecycle", "preStop", "sleep", "seconds", default=0) > _LONG_DELAY_S:
+            path = (*container_path(pod, container["name"]), "lifecycle", "preStop")
+            return by_field(records, state, pod, path, at_s, "shorten it")
+        keys = ("stop-seconds", "hang-seconds")
+        slow = (behaviour(records, pod, container["name"], key, at_s) for key in keys)
+        if cause := next(filter(None, slow), None):
+            text = f"{state.text}, and may take {grace_s} s to stop"
+            path, advice = (
+                ("spec", "terminationGracePeriodSeconds"),
+                "shorten it, or stop on SIGTERM",
+            )
+            return by_field(
+                records, Cause(None, text, state.source, cause), pod, path, at_s, advice
+            )
+    return state
+
+
+def _reason_in_status(records: Records, pod: Object, at_s: float) -> Cause:
+    """Return why a pod is not ready according to its conditions; without a text if it is ready."""
     ready, phase = get_condition(pod, "Ready") or {}, field(pod, "status", "phase") or "Pending"
+    source = "condition Ready"
     if ready.get("status") == "True":
-        return ""
-    if ready.get("message") or phase == "Pending":
-        return str(ready.get("message") or "its kubelet has not reported on it yet")
+        return Cause(None, "", source)
     if is_terminal(pod):
-        return "its containers have ended"
-    return _marked_with_node(records, pod) or "its status gives no reason"
+        return Cause(None, "its containers have ended", source)
+    if ready.get("message") or phase == "Pending":
+        cause = Cause(
+            None, ready.get("message") or "its kubelet has not reported on it yet", source
+        )
+        if "readiness gate" in cause.text:
+            advice = "run the controller that sets this condition, or remove the gate"
+            return by_field(records, cause, pod, ("spec", "readinessGates"), at_s, advice)
+        return _slow_start(records, pod, cause, at_s)
+    if marking := _marking_with_node(records, pod):
+        return Cause(None, "it was marked so with its node", source, marking)
+    return Cause(None, "its status gives no reason", source)
 
 
-def _marked_with_node(records: Records, pod: Object) -> str:
-    """Return why the node lifecycle controller has marked a pod as not ready; empty if it has not.
+def _slow_start(records: Records, pod: Object, cause: Cause, at_s: float) -> Cause:
+    """Return that a container is not ready although nothing has failed, with what it waits for."""
+    specs = {container["name"]: container for container in all_containers(pod)}
+    for status in container_statuses(pod):
+        name, state = status["name"], status.get("state") or {}
+        if status.get("ready"):
+            continue
+        if "running" not in state:
+            return (
+                _instead_of(_end_of(records, pod, status), cause.text)
+                if last_end(status)
+                else cause
+            )
+        path = container_path(pod, name)
+        for probe in ("startupProbe", "readinessProbe"):
+            if (
+                delay_s := field(specs[name], probe, "initialDelaySeconds", default=0)
+            ) > _LONG_DELAY_S:
+                wait = Cause(
+                    None, f"the {probe} of container {name} begins after {delay_s} s", "field"
+                )
+                delay = (*path, probe, "initialDelaySeconds")
+                return attrs.evolve(
+                    cause, cause=by_field(records, wait, pod, delay, at_s, "shorten it")
+                )
+        if path[1] == "initContainers" and specs[name].get("restartPolicy") != "Always":
+            return attrs.evolve(
+                cause, cause=behaviour(records, pod, name, "run-seconds", at_s, FIX_PROGRAM)
+            )
+        if last_end(status):
+            return attrs.evolve(cause, cause=_end_of(records, pod, status))
+    return cause
+
+
+def _marking_with_node(records: Records, pod: Object) -> Cause | None:
+    """Return why the node lifecycle controller has marked a pod as not ready, if it has.
 
     That controller changes only the condition ``Ready``, and leaves no message.
     """
@@ -191,11 +361,7 @@ def _marked_with_node(records: Records, pod: Object) -> str:
             marked_s = records.seconds(change.at_ns)
         if change.after is pod:
             break
-    causes = not_ready(records, node, marked_s) if is_true(pod, "ContainersReady") else []
-    if not causes:
-        return ""
-    after = f", after {causes[0].text}" if len(causes) > 1 else ""
-    return f"it was marked so when node {node} became not ready{after}"
+    return not_ready(records, node, marked_s) if is_true(pod, "ContainersReady") else None
 
 
 def _current_events(records: Records, pod: Object, until_s: float) -> list[RecordedEvent]:
@@ -247,60 +413,3 @@ def _backs_off(status: Object, events: list[RecordedEvent]) -> bool:
     text = f"Back-off restarting failed container {status['name']} "
     has_completed = status.get("ready")  # an init container
     return not has_completed and any(event.message.startswith(text) for event in events)
-
-
-def _without_node(records: Records, pod: Object, at_s: float) -> tuple[str, str]:
-    """Return why a pod has no node, from its condition and the events of its claims."""
-    scheduled = get_condition(pod, "PodScheduled")
-    if scheduled is None:
-        return "no scheduler has looked at it yet", ""
-    message = short(scheduled.get("message") or scheduled.get("reason") or "")
-    if "claim" in message.lower() and (problem := _claim_problem(records, pod, at_s)):
-        return problem
-    return message, remedy_for(message)
-
-
-def not_created(records: Records, namespace: str, name: str) -> str:
-    """Return why pods of a workload were not created; empty if it is unknown."""
-    for kind in ("ReplicaSet", "StatefulSet", "DaemonSet", "Job"):
-        for owner_namespace, owner in records.names(f"{kind.lower()}s"):
-            obj = records.state(f"{kind.lower()}s", owner_namespace, owner, inf)
-            names = (owner, *(reference["name"] for reference in owners_of(obj)))
-            if owner_namespace != namespace or name not in names:
-                continue
-            events = [
-                event
-                for event in records.events(kind, namespace, owner)
-                if event.reason in {"FailedCreate", "SuccessfulCreate"}
-            ]
-            if events and events[-1].reason == "FailedCreate" and _lacks_pods(records, obj):
-                message = events[-1].message.removeprefix("(combined from similar events): ")
-                return f"{kind} {owner} could not create a pod: {message}"
-    return ""
-
-
-def _lacks_pods(records: Records, owner: Object) -> bool:
-    """Return whether a workload has fewer pods than replicas; True for kinds without replicas."""
-    pods = (records.state("pods", *key, inf) for key in records.names("pods"))
-    active = (pod for pod in pods if not is_being_deleted(pod) and not is_terminal(pod))
-    uids = [reference["uid"] for pod in active for reference in owners_of(pod)]
-    return bool(uids.count(uid_of(owner)) < field(owner, "spec", "replicas", default=inf))
-
-
-def _last_end(status: Object) -> Object:
-    ended = field(status, "state", "terminated") or field(status, "lastState", "terminated")
-    return ended or {}
-
-
-def _has_failed(status: Object) -> bool:
-    return bool(_last_end(status).get("exitCode"))
-
-
-def termination(records: Records, status: Object) -> str:
-    """Return the last termination of a container as text; empty if there was none."""
-    ended = _last_end(status)
-    if not ended:
-        return ""
-    reason, code = ended.get("reason") or "Error", ended.get("exitCode", 0)
-    message = f": {records.redactor.mask(ended['message'])}" if ended.get("message") else ""
-    return f"container {status['name']} ended with {reason}, exit code {code}{message}"

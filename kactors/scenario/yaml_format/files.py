@@ -18,6 +18,7 @@ from kactors.cluster.topology import Topology
 from kactors.errors import KactorsError
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.manifest_files import leaves_of
+from kactors.scenario.places import Definition, note_definition
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.yaml_format.records import Field, Record, in_yaml_terms
 from kactors.scenario.yaml_format.values import (
@@ -224,6 +225,8 @@ def read_scenario(file: Path, text: str, name: str = "") -> ScenarioDocument:
     assert topology is not None
     place.known["topology"] = _read_ahead(place, "topology", topology.form) or Topology()
     document: ScenarioDocument = form.read(place.document.value, place)
+    for part, inner in place.built:
+        note_definition(Definition(part, file, inner.line, place.document.lines, inner.keys))
     return document
 
 
@@ -291,7 +294,7 @@ def document_text(document: ScenarioDocument, references: Sequence[ManifestRefer
 
 @cache
 def _scenario_form() -> Record:
-    return record_of(Scenario, is_drawn=None, replaced_zones=None)
+    return record_of(Scenario, is_drawn=None, replaced_zones=None, places=None)
 
 
 def _with_references(

@@ -158,6 +158,7 @@ class _Objects(Form):
             isinstance(text, str) for text in (name, *map(value.get, ("apiVersion", "kind")))
         ):
             raise place.error("an object needs apiVersion, kind and metadata.name: add them")
+        place.built.append((value, place))
         return (value,)
 
     def write(self, value: Any) -> Any:

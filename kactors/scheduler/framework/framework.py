@@ -227,6 +227,16 @@ class Framework:
                 return status.named(plugin.name)
         return None
 
+    def rejections(
+        self, state: CycleState, pod: PodInfo, node: NodeInfo, only: Collection[str] | None = None
+    ) -> Iterator[Status]:
+        """Yield the rejections of all Filter plugins, or of some; a cycle ends at the first."""
+        for plugin in self.plugins.filter:
+            if plugin.name not in state.skip_filter and (only is None or plugin.name in only):
+                status = plugin.filter(state, pod, node)
+                if status is not None:
+                    yield status.named(plugin.name)
+
     def run_filters_with_nominated_pods(
         self, state: CycleState, pod: PodInfo, node: NodeInfo
     ) -> Status | None:

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from kactors.api.objects import Object
-from kactors.node.proxy.network_policy import EGRESS, INGRESS, PolicyPeer, allows
+from kactors.node.proxy.network_policy import EGRESS, INGRESS, PolicyPeer, forbidding
 
 NAMESPACES = {"default": {"team": "a"}, "other": {"team": "b"}}
 WEB = {
@@ -61,7 +61,7 @@ def ingress(*rules: Object) -> Object:
 def test_a_selected_pod_takes_what_any_of_its_policies_allows(
     policies: list[Object], peer: Object | None, port: tuple[int, str], allowed: bool
 ) -> None:
-    found = allows(
+    found = not forbidding(
         policies, INGRESS, WEB, PolicyPeer("10.1.2.3", peer), port,
         target=WEB, namespace_labels=NAMESPACES.__getitem__,
     )  # fmt: skip
@@ -73,7 +73,7 @@ def test_what_a_pod_may_reach_is_a_matter_of_its_own() -> None:
     rules = policy(egress=[{"to": [{"podSelector": {}}], "ports": [{"port": "http"}]}])
 
     def reaches(peer: Object | None, number: int) -> bool:
-        return allows(
+        return not forbidding(
             [rules], EGRESS, CLIENT, PolicyPeer("10.1.2.3", peer), (number, "TCP"),
             target=peer, namespace_labels=NAMESPACES.__getitem__,
         )  # fmt: skip

@@ -38,6 +38,7 @@ class PodLinks:
 
     Attributes:
         active: whether there is any rule; callers ask this first, so that other runs pay nothing.
+        met: the owners of the rules that packets have met, by their sender and receiver.
     """
 
     def __init__(
@@ -45,6 +46,7 @@ class PodLinks:
     ) -> None:
         self._on_set = on_set
         self.active = False
+        self.met: dict[tuple[LinkEnd, LinkEnd], dict[str, None]] = {}
         self._scheduler = scheduler
         self._host_rules = host_rules
         self._rules = LinkRules(host_rules.seed, lambda *_: Constant(0), host_rules.timing)
@@ -106,6 +108,9 @@ class PodLinks:
         """Return the delays of a packet's copies, given those on the link between the hosts."""
         if delays is HELD or source == target or not (link := self._link(source, target)).rules:
             return delays
+        owners = self.met.setdefault((source, target), {})
+        for applied in link.rules:
+            owners[applied.setting.owner] = None
         own = link.judge(self._scheduler.now_ns, KIND, size, ordered=False)
         return tuple(delay + more for delay in delays for more in own)
 
