@@ -166,7 +166,7 @@ def _cause_of(violation: Violation, disturbances: Sequence[Disturbance]) -> Dist
     named = [
         one
         for one in earlier
-        if any(f" {name} began" in text for name in one.names for text in origins)
+        if any(f" {name} " in text for name in one.names for text in origins)
     ]
     return named[-1] if named else None
 

@@ -400,6 +400,8 @@ class _Route:
         if self._stored and not self._stored["spec"].get("selector"):
             cause = self._link(f"{text}, as Service {self.service[1]} has no selector")
             return self._by_service(cause, ("selector",), "give it the labels of the pods")
+        if not any(map(is_ready, self._selected())):  # so the call would have failed anyway
+            return self._no_endpoint(text)
         if lag := self._lag(deleted_s):
             return self._link(text, lag)
         cause = self._link(text, deletion)

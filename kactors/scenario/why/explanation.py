@@ -2,6 +2,8 @@
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import takewhile
+from math import inf
 from typing import Any, Final
 
 import attrs
@@ -148,11 +150,11 @@ class Explanation:
     def of(cls, triggers: Iterable[Cause] = (), blockers: Iterable[Cause] = ()) -> "Explanation":
         """Return an explanation in which equal causes are one.
 
-        If nothing was lost, the triggers are the steps and faults that have made the blockers.
+        If nothing was lost, the triggers are what steps and faults have done to make the blockers.
         """
         lost, lasting = folded(triggers), folded(blockers)
-        origins = dict.fromkeys(filter(None, (blocker.origin for blocker in lasting)))
-        return cls(lost or tuple(origins), lasting)
+        deeds = dict.fromkeys(_deed(blocker) for blocker in lasting if blocker.origin)
+        return cls(lost or folded(deeds), lasting)
 
     @classmethod
     def merged(cls, explanations: "Iterable[Explanation]") -> "Explanation":
@@ -213,12 +215,16 @@ class Explanation:
         return {heading: rows for heading, rows in parts.items() if rows}
 
     def _trigger_rows(self, shown: set[tuple[object, ...]]) -> Iterator[Row]:
-        """Yield each chain in the order of time, without what an earlier one has shown."""
+        """Yield the links of all chains in the order of time, each once."""
+        rows = []
         for cause in self.triggers[:_SHOWN_MAX]:
+            at_s = -inf
             for link in cause.chain:
+                at_s = max(at_s, -inf if link.at_s is None else link.at_s)
                 if link.likeness not in shown:
                     shown.add(link.likeness)
-                    yield _row(link)
+                    rows.append((at_s, _row(link)))
+        return (row for _, row in sorted(rows, key=lambda pair: pair[0]))
 
     def _blocker_rows(self, shown: set[tuple[object, ...]]) -> Iterator[Row]:
         """Yield each effect with its causes below it, down to one that has been shown."""
@@ -253,6 +259,12 @@ class Explanation:
             "blockers": [cause.as_json() for cause in self.blockers],
             "changes": [attrs.asdict(edit) for edit in self.edits],
         }
+
+
+def _deed(cause: Cause) -> Cause:
+    """Return the part of a chain that consists of its step or fault, and what that has done."""
+    events = takewhile(lambda link: link.at_s is not None and link.source != "call", cause.chain)
+    return attrs.evolve([*events][-1], count=1)
 
 
 def _row(link: Cause, depth: int = 0) -> Row:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from kactors import classes
 from kactors.actors import Actor
+from kactors.api.codec import decode
 from kactors.api.meta import generation_of, get_condition, is_being_deleted, labels_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.redaction import Redactor
@@ -23,6 +24,7 @@ from kactors.faults.checks import as_call
 from kactors.faults.fault import Fault
 from kactors.faults.network_fault import NetworkFault
 from kactors.node.runtime.cri import ContainerStatus
+from kactors.plain_text import listed
 from kactors.scenario.places import Places
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.explanation import Cause
@@ -32,7 +34,6 @@ from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.scheduler import Scheduler
 from kactors.transport.link import LinkRule
 from kactors.transport.streams.sim.pod_links import LinkEnd
-from kactors.wire import decode
 
 if TYPE_CHECKING:
     from kactors.scenario.runner.timeline import HostSpan, Overload
@@ -495,8 +496,13 @@ class Records:
 
     def beginning(self, period: FaultPeriod) -> Cause:
         """Return the beginning of a fault as a cause."""
-        position = self.places.position(period.planned or period.fault)
-        return Cause(period.begin_s, f"the fault {period.text} began", "fault", None, *position)
+        text, definition = f"the fault {period.text}", self.places.find(period.planned)
+        if definition is None:
+            return Cause(period.begin_s, f"{text} began", "fault")
+        written = definition.part.hosts() if isinstance(definition.part, Fault) else ()
+        if zones := [name for name in written if name not in period.fault.hosts() and name[0] != "@"]:
+            text += f" for {listed(zones)}"
+        return Cause(period.begin_s, f"{text} began", "fault", None, *definition.position())
 
     def beginning_of(self, origin: Any) -> Cause | None:
         """Return the beginning of a step, or of the fault with an owner; None for neither."""
