@@ -109,8 +109,8 @@ class CustomProgram:
         restart_after: seconds until the program is restarted after it exits; ``None``
             for no restart.
         pod: ``namespace/name`` of a pod that the program stands for. It starts when the pod does,
-            with the service account, and the variables and mounted Secrets and ConfigMaps of the
-            first container. Without a pod it is an administrator.
+            with the service account, and the variables and mounted files of the first
+            container. Without a pod it is an administrator.
         aliases: further names of its host, such as ``webhook.default.svc``.
         earlier: the command line of an earlier version, which runs first.
         upgrade_at_s: the scenario time at which ``program`` replaces ``earlier``.

@@ -278,11 +278,16 @@ class Observer:
 
     def lives(self) -> Iterator[tuple[str, Life]]:
         """Yield the running nodes, each with the state of its machine."""
-        for name, machine in self._machines.items():
-            host = self._world.hosts[name].machine
-            life = machine.life_in(host.incarnation) if host.up else None
-            if life is not None:
+        for name in self._machines:
+            if (life := self.life_of(name)) is not None:
                 yield name, life
+
+    def life_of(self, node: str) -> Life | None:
+        """Return the state of a node's machine; None unless the node is running."""
+        if node not in self._machines:
+            return None
+        host = self._world.hosts[node].machine
+        return self._machines[node].life_in(host.incarnation) if host.up else None
 
     def running(self) -> list[RunningContainer]:
         """Return every running container on a running node."""

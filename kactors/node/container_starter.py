@@ -111,7 +111,7 @@ class ContainerStarter:
             node.restarts.next(key, ended, now)
         attempt = 0 if self._is_purged(pod, name, view) else next_attempt(view, name, old)
         try:
-            mounts = mounts_of(container, volumes, environment)
+            mounts = mounts_of(pod, container, volumes, environment)
             started = await node.runtime.start_container(
                 view.sandbox.id, pod, container, attempt, mounts, environment
             )

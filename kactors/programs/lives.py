@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import math
 import signal
+import stat
+import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, Protocol
@@ -11,6 +13,9 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 import attrs
 
 from kactors.evidence.notice import Notice
+from kactors.programs.errors import ProgramError
+from kactors.programs.files.handover import Change
+from kactors.programs.files.open_files import read_bytes
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
 
@@ -26,6 +31,8 @@ fraction, which some libraries cannot read.
 
 _START_SECONDS_MAX: Final = 1.0
 """A program that ends within this time has not come up at all."""
+
+NOT_EXECUTABLE: Final = 126  # as shells say
 
 _REQUESTS_TO_END: Final = (signal.SIGINT, signal.SIGKILL, signal.SIGQUIT, signal.SIGTERM)
 _REACTION_SECONDS: Final = 1.0
@@ -96,6 +103,7 @@ class Lives(ABC):
         self.has_process = False
         self._stopped_in = -1
         self._on_stopped: list[Callable[[], object]] = []
+        self._files: dict[str, Change] = {}
 
     def __repr__(self) -> str:
         state = "running" if self._is_running() else "not running"
@@ -124,6 +132,30 @@ class Lives(ABC):
     def is_stopping(self) -> bool:
         """True from `stop` until the host starts again."""
         return bool(self._stopped_in == self.host.machine.incarnation)
+
+    def mount(self, path: str, file: str) -> None:
+        """Give the program a copy of a real file at a path. Raises: `ProgramError`."""
+        try:
+            self.provide(Change(path, stat.S_IFREG | 0o644, read_bytes(file)))
+        except OSError as problem:
+            raise ProgramError(f"{self.name} cannot get the file {path}: {problem}") from None
+
+    def provide(self, change: Change) -> None:
+        """Change a path of the host now if the program runs, and again at each of its starts."""
+        self._files.pop(change.path, None)  # the order of the changes counts
+        self._files[change.path] = change
+        if self.has_process:
+            self._apply(change)
+
+    @abstractmethod
+    def _apply(self, change: Change) -> None:
+        """Change a path where the running program finds its files. Raises: `OSError`."""
+
+    def _start_failure(self, status: int, reason: str) -> Exit:
+        """Return the exit record of a program that could not be executed."""
+        sys.stderr.write(f"{reason}\n")
+        now = self.host.machine.clock.monotonic_ns() / NANOSECONDS
+        return Exit(status, ProgramError(reason), now)
 
     @property
     @abstractmethod

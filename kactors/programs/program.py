@@ -26,10 +26,11 @@ from kactors.programs.command import (
 )
 from kactors.programs.current import current
 from kactors.programs.errors import NeedsProcess, NotSimulated, ProgramError
+from kactors.programs.files.handover import Change
 from kactors.programs.files.host_files import HostFiles
 from kactors.programs.imports.module_space import ModuleSpace, Spare, leave
 from kactors.programs.imports.modules import ModuleGlobals
-from kactors.programs.lives import Exit, Lives, ProgramHost
+from kactors.programs.lives import NOT_EXECUTABLE, Exit, Lives, ProgramHost
 from kactors.programs.loops.loop import ProgramPolicy
 from kactors.programs.patches import files as file_patches
 from kactors.programs.patches import library_sockets
@@ -116,10 +117,11 @@ class Program(Lives):
         self._main = main
         self._arguments = arguments
         self._environment = environment
-        self._files = dict(files or {})
         self._directory = directory
         self._script = script
         self._output = Output.new_store()
+        for path, file in (files or {}).items():
+            self.mount(path, file)
 
     @property
     def key(self) -> tuple[object, ...]:
@@ -191,19 +193,28 @@ class Program(Lives):
         if self.executable is not None:
             self.executable.sync()
 
-    def mount(self, path: str, file: str) -> None:
-        """Make a real file visible to the program at a path."""
-        self._files[path] = file
+    def _apply(self, change: Change) -> None:
         if self.executable is not None:
-            self.executable.mount(path, file)
+            self.executable.provide(change)
+        else:
+            path = os.path.join(self._directory, change.path)  # noqa: PTH118 - it may be empty
+            files_of(self.host).apply(change._replace(path=path))
 
     async def _live_once(self) -> Exit:
         """Run the program once, and return how it ended."""
         while self.executable is None:
             if self._has_ended_run:
                 await sleep_forever()
+            try:
+                for change in self._files.values():
+                    self._apply(change)
+            except OSError as problem:
+                reason = f"{self.name} cannot get {change.path}: {problem.strerror}"
+                return self._start_failure(NOT_EXECUTABLE, reason)
             if (end := await self._live_in_interpreter()) is not None:
                 return end
+        for change in self._files.values():
+            self._apply(change)
         return await self.executable.live_as_part()
 
     async def _live_in_interpreter(self) -> Exit | None:
@@ -224,7 +235,6 @@ class Program(Lives):
         process.number += _IDS_OF_PROGRAM * places.setdefault(self.name, len(places))
         process.is_command, process.errors.expected = self._script, self.may_fail
         process.interpreter.at_exit += spare.at_exit if spare else ()
-        process.files.elsewhere = self._files
         process.files.host = files
         files.refresh()
         if self._directory:
@@ -269,7 +279,7 @@ class Program(Lives):
             attempt.undo()
             self._output = earlier_output
         try:
-            executable = self._as_executable(self._files)
+            executable = self._as_executable({})
         except ProgramError as problem:
             self._has_executables = False
             if attempt.is_refused:
@@ -354,7 +364,7 @@ def run_program(
         environment: additional environment variables; those of this machine are not inherited.
         directory: the working directory, relative to that of the test.
         restart_after: the seconds until a restart after the program has ended by itself.
-        files: files of this machine by the path at which the program finds them.
+        files: files of this machine, by the paths at which the host gets copies at each start.
         may_fail: whether to ignore its failures. Otherwise the world raises `ProgramError` at its
             end if the program has failed and the test has not looked at `Program.exits` since,
             and it reports the errors that nobody has handled in the program's tasks and threads.

@@ -65,7 +65,7 @@ def part_of_volume(mount: Object, environment: Mapping[str, str]) -> str:
 
 
 def mounts_of(
-    container: Object, volumes: Mapping[str, VolumeDir], environment: Mapping[str, str]
+    pod: Object, container: Object, volumes: Mapping[str, VolumeDir], environment: Mapping[str, str]
 ) -> dict[str, VolumeDir]:
     """Return the directories of a container by mount path.
 
@@ -80,8 +80,14 @@ def mounts_of(
     for mount in container.get("volumeMounts") or ():
         volume = volumes.get(mount["name"])
         if volume is not None:
-            part = part_of_volume(mount, environment)
-            mounts[mount["mountPath"].rstrip("/")] = SubPath(volume, part) if part else volume
+            if part := part_of_volume(mount, environment):
+                volume = SubPath(volume, part)
+                spec = next(
+                    spec for spec in pod["spec"]["volumes"] if spec["name"] == mount["name"]
+                )
+                if is_written_by_cluster(spec):  # an update makes new files, and these stay mounted
+                    volume = VolumeDir(volume.files)
+            mounts[mount["mountPath"].rstrip("/")] = volume
     return mounts
 
 

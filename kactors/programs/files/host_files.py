@@ -32,7 +32,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kactors.evidence.notice import Notice
 from kactors.platforms import KERNEL_FOLDERS
-from kactors.programs.files.handover import Executables, Handover
+from kactors.programs.files.handover import Change, Executables, Handover
 from kactors.programs.files.open_files import (
     create_socket_file,
     on_machine,
@@ -154,6 +154,22 @@ class HostFiles:
         self.handover.want_folder(name)
         if self.executables is not None:
             self.executables.update()
+
+    @on_machine()
+    def apply(self, change: Change) -> None:
+        """Put a file or a folder at a path, or remove what the host has there; it is synced."""
+        name = self._from_test(change.path)
+        if stat.S_ISDIR(change.mode) and os.path.isdir(self.real(name)):
+            return
+        if self.owns(name):
+            self._note_claim(name)
+            self._delete(name)
+        if stat.S_ISDIR(change.mode):
+            self.make_directory(name)
+        elif change.mode:
+            self.write(name, change.data)
+            # Without root, the simulator could not read a file that its owner may not read.
+            os.chmod(self._root + name, stat.S_IMODE(change.mode) | stat.S_IRUSR)
 
     def _make_folder(self, path: str) -> None:
         if not os.path.isdir(self.real(path)):

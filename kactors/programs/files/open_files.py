@@ -8,7 +8,7 @@ import stat
 import sys
 import tempfile
 from _thread import _local
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from io import FileIO
 from pathlib import Path
@@ -95,7 +95,6 @@ class OpenFiles:
         has_locked: whether it has ever called `fcntl.flock`.
         changed_shared: the latest path that it has changed in a folder of `HostFiles.shared`.
         lost: True once the process has ended.
-        elsewhere: real paths of files that the process finds at other paths, by those paths.
     """
 
     def __init__(self) -> None:
@@ -107,14 +106,7 @@ class OpenFiles:
         self.databases_opened = 0
         self.changed_shared = ""
         self.has_locked = self.lost = False
-        self.elsewhere: Mapping[str, str] = {}
         self._files: WeakSet[Any] = WeakSet()
-
-    def real(self, path: Any) -> Any:
-        """Return the real path of a file for the process."""
-        if not self.elsewhere or not isinstance(path, str | os.PathLike):
-            return path
-        return self.elsewhere.get(os.fspath(path), path)
 
     def opened(self, file: Any) -> Any:
         """Register a file object, and return it."""

@@ -138,10 +138,8 @@ class ExecutableFiles:
 
     def apply(self, folder: HostFolder, changes: Iterable[Change]) -> None:
         """Make changes in the folder of the executables."""
-        now_ns = self._files.now_ns()
-        for path, mode, data in changes:
-            seen = Path(self._disk.path_on_host(path))
-            Journal.of(self._host).do(partial(_replace, folder, seen, mode, data, now_ns))
+        for change in changes:
+            put(self._host, folder, change._replace(path=self._disk.path_on_host(change.path)))
 
     # -- shared folders ------------------------------------------------------------------
 
@@ -182,6 +180,12 @@ class ExecutableFiles:
                     and self._files.handover.differs_there(str(path))
                 ):
                     yield path
+
+
+def put(host: Any, folder: HostFolder, change: Change) -> None:
+    """Make a change whose path is that of the executables, taken from ``/``."""
+    path, now_ns = Path("/", change.path), int(host.clock.wall_ns())
+    Journal.of(host).do(partial(_replace, folder, path, change.mode, change.data, now_ns))
 
 
 def _open(folder: HostFolder, path: str, use: str) -> int:

@@ -48,20 +48,19 @@ def _load_defaults(_: "ProgramThread", context: ssl.SSLContext) -> None:
 
 
 def _load_locations(
-    thread: "ProgramThread",
+    _: "ProgramThread",
     context: ssl.SSLContext,
     cafile: Any = None,
     capath: Any = None,
     cadata: Any = None,
 ) -> None:
-    """Load CAs, from a file whose path may be mapped for the program."""
-    real = thread.process.files.real(cafile)
+    """Load CAs, or note a known bundle for later."""
     _catch_up(context)  # which keeps the order of the certificates
-    content = _bundle_at(real) if capath is cadata is None else b""
+    content = _bundle_at(cafile) if capath is cadata is None else b""
     if content in VALID and context not in _in_use:
         _postponed[context] = content
     else:
-        _load(context, real, capath, cadata)
+        _load(context, cafile, capath, cadata)
         VALID.update([content] if content else ())
 
 

@@ -10,7 +10,6 @@ from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Callable, Iterator
 from functools import partial, wraps
 from operator import index
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import current
@@ -99,18 +98,11 @@ def _new_loop(thread: "ProgramThread", loop: Any, /, *arguments: Any, **options:
 
 
 def _simulated_open(thread: "ProgramThread", file: Any, *rest: Any, **options: Any) -> Any:
-    opened = _open(thread.process.files.real(file), *rest, **options)
+    opened = _open(file, *rest, **options)
     if isinstance(file, int):
         return opened
     note_open(thread.process, file, rest[0] if rest else options.get("mode", "r"))
     return thread.process.files.opened(opened)
-
-
-def _at_real_path(original: Any) -> Callable[..., Any]:
-    def call_at_real_path(thread: "ProgramThread", path: Any, *rest: Any, **options: Any) -> Any:
-        return original(thread.process.files.real(path), *rest, **options)
-
-    return call_at_real_path
 
 
 def replacements() -> Iterator[Replacement]:
@@ -132,6 +124,3 @@ def replacements() -> Iterator[Replacement]:
         unless_killed,
     )
     yield from replacements_in(io, {"open": _simulated_open})
-    looks = {name: _at_real_path(getattr(os.path, name)) for name in ("exists", "isfile")}
-    yield from replacements_in(os.path, looks)
-    yield from replacements_in(Path, {"stat": _at_real_path(Path.stat)})

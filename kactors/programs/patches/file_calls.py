@@ -39,7 +39,7 @@ class Call(NamedTuple):
     def locate(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> str:
         """Return the absolute path on the host; empty if the machine has to answer."""
         spelled = self.spelled(path, dir_fd)
-        if not spelled or spelled in self.files.elsewhere:
+        if not spelled:
             return ""
         if sys.pycache_prefix and spelled.startswith(sys.pycache_prefix):
             return ""

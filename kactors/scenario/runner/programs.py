@@ -1,24 +1,27 @@
 """Starts the programs of a scenario, as their pods say if they have some, and judges their ends."""
 
 import shlex
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack
-from hashlib import sha256
+import stat
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from operator import itemgetter
 from pathlib import Path, PurePosixPath
-from tempfile import TemporaryDirectory
 from typing import Any, Final
 
 import attrs
 
 from kactors import classes
-from kactors.api.meta import labels_of, name_of, namespace_of
+from kactors.api.meta import labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.apiserver.authentication.user import service_account_user
 from kactors.cluster.custom_components import CustomProgram
 from kactors.cluster.simulated import SimulatedCluster
-from kactors.node.errors import ConfigMissing, VolumeNotReady
+from kactors.node.errors import ConfigMissing, ContainerNotStarted, VolumeNotReady
+from kactors.node.machine import Life
 from kactors.node.pods.environment import environment_of, expand
-from kactors.node.pods.volumes import Reference, is_written_by_cluster, volume_files
+from kactors.node.pods.folders import FileModes, file_modes
+from kactors.node.pods.mounts import clean_path, mounts_of
+from kactors.node.proxy.variables import variables_for
+from kactors.node.runtime.cri import VolumeDir
 from kactors.scenario.runner.ground_truth import GroundTruth
 
 #: Time in which a program may exit while it waits for another one, or for a new definition.
@@ -37,7 +40,9 @@ class _Member:
         command: the one that runs, or is to run next.
         program: the started program; None while it waits.
         problem: the reason for which it waits.
-        files: the contents of its mounted files, by path.
+        variables: those of its pod's container.
+        volumes, mounts: the kubelet's directories for its pod, by name and by mount path.
+        files: the modes and contents that its host has got from these, by path.
         excused: the number of its ends up to the last second in which the cluster was not calm.
         judged: the number of its ends that have been searched for panics.
     """
@@ -46,7 +51,10 @@ class _Member:
     command: str | Callable[[], Any]
     program: Any = None
     problem: str = ""
-    files: dict[str, bytes] = attrs.Factory(dict)
+    variables: Mapping[str, str] = attrs.Factory(dict)
+    volumes: Mapping[str, VolumeDir] | None = None
+    mounts: Mapping[str, VolumeDir] = attrs.Factory(dict)
+    files: dict[str, tuple[int, bytes]] = attrs.Factory(dict)
     excused: int = 0
     judged: int = 0
 
@@ -61,25 +69,19 @@ class _Member:
 
 
 class Programs:
-    """The programs of a run; create it before the cluster runs.
-
-    Args:
-        cleanup: deletes the mounted files at the end of the run.
-    """
+    """The programs of a run; create it before the cluster runs."""
 
     def __init__(
         self,
         cluster: SimulatedCluster,
         truth: GroundTruth,
         programs: Sequence[CustomProgram],
-        cleanup: ExitStack,
+        _cleanup: object = None,
     ) -> None:
         self._cluster = cluster
         self._truth = truth
         self._members = [_Member(custom, custom.earlier or custom.program) for custom in programs]
         self._calm_since_s = 0.0
-        if any(custom.pod for custom in programs):
-            self._folder = Path(cleanup.enter_context(TemporaryDirectory(prefix="kactors-")))
         for member in self._members:
             if member.custom.pod:
                 cluster.world.add_host(member.custom.name)
@@ -134,9 +136,9 @@ class Programs:
                 elif member.program is not None and custom.pod:
                     pod = self._require_pod(custom)
                     self._name_after_services(custom.name, pod)
-                    for path, file in self._changed_files(member, pod).items():
-                        member.program.mount(path, file)
-            except (ConfigMissing, VolumeNotReady) as problem:
+                    self._mount(member, pod)
+                    _copy_changes(member, pod)
+            except (ConfigMissing, ContainerNotStarted, VolumeNotReady) as problem:
                 member.problem = str(problem)
 
     def _name_after_services(self, host: str, pod: Object) -> None:
@@ -151,7 +153,8 @@ class Programs:
         """Start a program.
 
         Raises:
-            ConfigMissing, VolumeNotReady: its pod, or something that the pod needs, is missing.
+            ConfigMissing, ContainerNotStarted, VolumeNotReady: its pod, or something that the pod
+                needs, is missing.
         """
         from kactors.programs.command import is_python
 
@@ -159,13 +162,12 @@ class Programs:
         options: dict[str, Any] = {}
         if custom.pod:
             pod = self._require_pod(custom)
-            container = pod["spec"]["containers"][0]
-            variables = environment_of(pod, container, self._object_finder(pod))
+            variables = member.variables = self._variables_of(pod)
+            member.volumes, member.files = None, {}
+            self._mount(member, pod)
             account = pod["spec"].get("serviceAccountName") or "default"
-            member.files.clear()
             options = {
                 "environment": {"HOSTNAME": pod["metadata"]["name"], **variables},
-                "files": self._changed_files(member, pod),
                 "user": service_account_user(namespace_of(pod), account),
             }
             # Executables find the cluster both ways; Python programs get one of them.
@@ -183,6 +185,8 @@ class Programs:
         member.program = self._cluster.run_program(
             command, name=custom.name, restart_after=custom.restart_after, **options
         )
+        if custom.pod:
+            _copy_changes(member, pod)
         if isinstance(command, str) and not is_python(command):
             member.program.must_pause = custom.must_pause
 
@@ -195,35 +199,34 @@ class Programs:
             )
         return pod
 
-    def _object_finder(self, pod: Object) -> Callable[[Reference], Object | None]:
-        return lambda wanted: self._truth.get(wanted.resource, namespace_of(pod), wanted.name)
+    def _life_of(self, pod: Object) -> Life:
+        """Return the node on which a pod's volumes are mounted. Raises: `VolumeNotReady`."""
+        life = self._cluster.observer.life_of(pod["spec"].get("nodeName") or "")
+        if life is None or uid_of(pod) not in life.volumes:
+            raise VolumeNotReady(f"the volumes of its pod {name_of(pod)} are not mounted")
+        return life
 
-    def _changed_files(self, member: _Member, pod: Object) -> dict[str, str]:
-        """Return real files with the new contents of mounted files, by their paths in the pod."""
-        changed = {}
-        for path, content in list(self._mounted_files(pod)):
-            if member.files.get(path) != content:
-                member.files[path] = content
-                # Copies of a run share the folder, so a file's name follows from its content.
-                file = self._folder / sha256(content).hexdigest()
-                with file.open("r+b" if file.exists() else "wb") as stream:
-                    stream.write(content)
-                changed[path] = str(file)
-        return changed
+    def _variables_of(self, pod: Object) -> dict[str, str]:
+        """Return the variables of a pod's first container. Raises: as `_start`."""
+        from kactors.cluster.http_front import IN_CLUSTER
 
-    def _mounted_files(self, pod: Object) -> Iterator[tuple[str, bytes]]:
-        volumes = {volume["name"]: volume for volume in pod["spec"].get("volumes") or ()}
-        for mount in pod["spec"]["containers"][0].get("volumeMounts") or ():
-            volume, folder = volumes[mount["name"]], PurePosixPath(mount["mountPath"])
-            if str(folder) == _ACCOUNT or not is_written_by_cluster(volume):
-                continue
-            for name, content in volume_files(
-                pod, volume, self._object_finder(pod), lambda _: ""
-            ).items():
-                if not mount.get("subPath"):
-                    yield str(folder / name), content
-                elif mount["subPath"] == name:
-                    yield str(folder), content
+        namespace, table = namespace_of(pod), self._life_of(pod).services
+        node = self._truth.get("nodes", "", pod["spec"]["nodeName"]) or {}
+        has_links = pod["spec"].get("enableServiceLinks") is not False
+        return environment_of(
+            pod,
+            pod["spec"]["containers"][0],
+            lambda wanted: self._truth.get(wanted.resource, namespace, wanted.name),
+            allocatable=field(node, "status", "allocatable"),
+            services={**variables_for(table, namespace if has_links else ""), **IN_CLUSTER},
+        )
+
+    def _mount(self, member: _Member, pod: Object) -> None:
+        """Take the mounts of a pod that is new, or whose node has restarted; raises as `_start`."""
+        volumes = self._life_of(pod).volumes[uid_of(pod)]
+        if volumes is not member.volumes:
+            member.mounts = mounts_of(pod, pod["spec"]["containers"][0], volumes, member.variables)
+            member.volumes = volumes
 
     def failures(self, now_s: float, *, calm: bool) -> Iterator[tuple[str, str]]:
         """Yield a signature and a text for each program that fails at every start.
@@ -257,3 +260,34 @@ class Programs:
                 member.judged = len(member.program.exits)
                 if panic := panic_of(member.program):
                     yield "panics", f"{member.custom.name} ends with {panic}"
+
+
+def _copy_changes(member: _Member, pod: Object) -> None:
+    """Copy to a program's host what the kubelet has changed in the volumes of its pod."""
+    from kactors.programs.files.handover import Change
+
+    before, member.files = member.files, _mounted_files(pod, member.mounts)
+    for path in before:
+        if path not in member.files:
+            member.program.provide(Change(path))
+    for path, entry in member.files.items():
+        if entry != before.get(path):
+            member.program.provide(Change(path, *entry))
+
+
+def _mounted_files(pod: Object, mounts: Mapping[str, VolumeDir]) -> dict[str, tuple[int, bytes]]:
+    """Return the modes and contents of the mounted files and folders, by their paths."""
+    specs = {volume["name"]: volume for volume in pod["spec"].get("volumes") or ()}
+    entries: dict[str, tuple[int, bytes]] = {}
+    wanted = pod["spec"]["containers"][0].get("volumeMounts") or ()
+    for mount in sorted(wanted, key=itemgetter("mountPath")):  # an inner mount hides outer files
+        spec, top = specs[mount["name"]], clean_path(mount["mountPath"])
+        if top == _ACCOUNT or "hostPath" in spec:
+            continue
+        modes = file_modes(spec, None, None) or FileModes()
+        entries[top] = stat.S_IFDIR, b""
+        for name, data in mounts[mount["mountPath"].rstrip("/")].files.items():
+            in_volume = str(PurePosixPath(mount.get("subPath") or "", name))
+            mode = stat.S_IFREG | modes.special.get(in_volume, modes.default)
+            entries[str(PurePosixPath(top, name))] = mode, data
+    return entries
