@@ -333,6 +333,9 @@ def run_program(
         directory=directory,
     )
     installed.may_fail, installed.may_exit = may_fail, may_exit
+    for other in host.programs:
+        if host.has_actor(other.name):
+            installed.warn_of_replaced_files(other)
     host.deploy(lambda: ProgramActor(installed), installed.name, policy=PROGRAM_POLICY)
     host.programs.append(installed)
     if not (may_fail or may_exit):

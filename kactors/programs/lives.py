@@ -15,6 +15,7 @@ import attrs
 from kactors.evidence.notice import Notice
 from kactors.programs.errors import ProgramError
 from kactors.programs.files.handover import Change
+from kactors.programs.files.host_files import HostFiles
 from kactors.programs.files.open_files import read_bytes
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
@@ -146,6 +147,17 @@ class Lives(ABC):
         self._files[change.path] = change
         if self.has_process:
             self._apply(change)
+
+    def warn_of_replaced_files(self, other: Lives) -> None:
+        """Warn if another program of the host was given another file at the same path."""
+        for path, change in self._files.items():
+            if other._files.get(path, change) != change:
+                text = (
+                    f"{self.name} and {other.name} are given different files at {path}, but "
+                    f"{self.host.name} has only one file system: run them on two hosts."
+                )
+                warning = Notice("ignored-input", text, input=path, of=other.name)
+                HostFiles.of(self.host.machine).report(warning)
 
     @abstractmethod
     def _apply(self, change: Change) -> None:

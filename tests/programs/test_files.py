@@ -10,6 +10,7 @@ import shelve
 import shutil
 import socket
 import sqlite3
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -35,6 +36,7 @@ from kactors.faults import (
     StalledDisk,
     UntestedWarning,
 )
+from kactors.programs import ProgramError
 from kactors.programs.current import current
 
 STATE = Path("/var/lib/kactors-test/state")
@@ -661,3 +663,44 @@ def test_the_rename_of_a_folder_does_not_sync_its_files():
             return on(world, "a", Path("/var/lib/final/data").read_text)
 
     assert {*map(after_a_power_failure, range(10))} != {"x"}
+
+
+def test_given_files_are_files_of_the_host_and_return_at_each_start(project: Path) -> None:
+    seen = []
+
+    def main() -> None:
+        file = Path("/etc/shop-certs/tls.crt")
+        seen.append((list(file.parent.glob("*")) == [file], os.stat(file).st_size))
+        with suppress(ssl.SSLError):  # it was found, and is no certificate
+            ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(file)
+        file.write_text("spoiled")
+
+    with World(1) as world:
+        files = {"/etc/shop-certs/tls.crt": "config"}
+        program = world.add_host("a").run_program(main, files=files, restart_after=1)
+        world.run_for(1.5)
+        assert [end.status for end in program.exits] == [0, 0]
+    assert seen == [(True, 4)] * 2
+    assert (project / "config").read_text() == "real"
+
+
+def test_a_file_that_a_program_cannot_get_is_named() -> None:
+    with World(1) as world:
+        host = world.add_host("a")
+        with pytest.raises(ProgramError, match=r"cannot get the file /a: .*absent"):
+            host.run_program(lambda: None, files={"/a": "absent"})
+        program = host.run_program(lambda: None, files={"config/a": "config"})
+        world.run_for(1)
+        assert "cannot get config/a" in str(program.exits[0].error)
+
+
+def test_two_programs_of_a_host_cannot_have_different_files_at_one_path() -> None:
+    def run_both() -> None:
+        with World(1) as world:
+            host = world.add_host("a")
+            for file in ("config", "templates/page"):
+                host.run_program(lambda: None, files={"/etc/shop": file})
+            world.run_for(1)
+
+    with pytest.warns(UntestedWarning, match="are given different files at /etc/shop"):
+        run_both()

@@ -1,7 +1,9 @@
 """A scenario judges the ends of its programs."""
 
+import os
 import sys
 import time  # noqa: TID251 - for a program
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -9,6 +11,7 @@ import pytest
 
 from kactors.programs import Exit
 from kactors.programs.endings import ends_at_every_start, last_output, panic_of
+from kactors.programs.native import NativeUnavailable, check_available
 from kactors.scenario import Apply, At, Bounce, CustomProgram, FaultPlan, For, Scenario, Topology
 
 pytestmark = pytest.mark.slow
@@ -88,3 +91,82 @@ def test_the_last_words_of_go_are_those_before_its_stack() -> None:
     assert ends_at_every_start(program) == f"go ends at every start: {error}"
     assert ends_at_every_start(program, since=1) == ""
     assert panic_of(program) == error
+
+
+def settings(**data: str) -> dict[str, Any]:
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}, "data": data}
+
+
+def run_as_pod(program: Any, container: Any, volumes: Any = (), chaos_s: float = 2) -> Any:
+    """Run a program for a pod whose ConfigMap changes one key and loses another."""
+    spec = {"containers": [{"name": "c", "image": "a:1", **container}], "volumes": [*volumes]}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": spec}
+    return Scenario(
+        name="pod",
+        topology=Topology.of(masters=1, nodes=1, dns_replicas=0, detail="fast"),
+        workload=(settings(a="old", b="old"), pod),
+        programs=(CustomProgram(program, name="op", pod="default/p"),),
+        script=(Apply(settings(a="new"), at_s=1),),
+        chaos_s=chaos_s,
+    ).run(seed=1)
+
+
+def test_a_program_gets_the_variables_that_a_kubelet_gives_to_its_pod() -> None:
+    seen = {}
+
+    def program() -> None:
+        seen.update(os.environ)
+        time.sleep(1000)
+
+    variables = [
+        {"name": "LIMIT", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu"}}},
+        {"name": "API", "value": "$(KUBERNETES_SERVICE_HOST)"},
+    ]
+    run_as_pod(program, {"env": variables})
+    assert (seen["LIMIT"], seen["API"]) == ("4", seen["KUBERNETES_SERVICE_HOST"])
+
+
+VOLUMES = [
+    {"name": "c", "configMap": {"name": "c"}},
+    {"name": "d", "configMap": {"name": "c", "items": [{"key": "a", "path": "in/a", "mode": 256}]}},
+    {"name": "t", "projected": {"sources": [{"serviceAccountToken": {"path": "t"}}]}},
+    {"name": "e", "emptyDir": {}},
+]
+MOUNTS = [
+    {"name": "c", "mountPath": "/shop/one", "subPath": "a"},
+    {"name": "c", "mountPath": "/shop/all"},
+    {"name": "d", "mountPath": "/shop/part", "subPath": "in"},
+    {"name": "t", "mountPath": "/shop/tokens"},
+    {"name": "e", "mountPath": "/shop/scratch"},
+]
+
+
+def test_the_mounts_of_a_program_follow_the_volumes_of_its_kubelet() -> None:
+    seen = []
+
+    def program() -> None:
+        while True:
+            paths = Path("/shop").rglob("*")
+            seen.append({str(path)[6:]: path.is_dir() or path.read_text() for path in paths})
+            seen[-1]["mode"] = Path("/shop/part/a").stat().st_mode & 0o777
+            time.sleep(10)
+
+    assert run_as_pod(program, {"volumeMounts": MOUNTS}, VOLUMES, chaos_s=130).violations == ()
+    assert seen[0].pop("tokens/t")
+    assert seen[-1].pop("tokens/t")
+    same = dict.fromkeys(("all", "part", "tokens", "scratch"), True)
+    same |= {"one": "old", "part/a": "old", "mode": 0o400}
+    assert seen[0] == {**same, "all/a": "old", "all/b": "old"}
+    assert seen[-1] == {**same, "all/a": "new"}
+
+
+def test_an_executable_gets_the_same_mounts_and_updates(capfd: pytest.CaptureFixture[str]) -> None:
+    try:
+        check_available()
+    except NativeUnavailable as reason:
+        pytest.skip(str(reason))
+    script = "while :; do echo $(cd /shop; ls -d scratch all/*; cat one all/a); sleep 20; done"
+    run_as_pod(f"sh -c '{script}'", {"volumeMounts": MOUNTS}, VOLUMES, chaos_s=130)
+    lines = capfd.readouterr().err.splitlines()
+    assert lines[0].endswith("all/a all/b scratch oldold")
+    assert lines[-1].endswith("all/a scratch oldnew")
