@@ -6,6 +6,7 @@ Source: kubernetes pkg/kubelet/kubelet.go.
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import takewhile
 from typing import Final, NoReturn
 
 from kactors.actors import Actor
@@ -48,7 +49,7 @@ from kactors.node.pod_context import PodContext
 from kactors.node.pod_worker import PodWorker
 from kactors.node.pods.admission import Rejection, admit, missing_for
 from kactors.node.pods.pressure import PREEMPTED, admit_under, is_critical, pods_to_preempt
-from kactors.node.pods.resize import PendingResize, pending_resize
+from kactors.node.pods.resize import PendingResize, pending_resize, resize_order
 from kactors.node.pods.status import PodFailure
 from kactors.node.runtime.behaviour import text_of
 from kactors.node.runtime.cri import ContainerStatus
@@ -440,7 +441,21 @@ class Kubelet(Actor):
         return bool(victims) or not missing
 
     def _pending_resize_of(self, pod: Object) -> PendingResize | None:
-        return pending_resize(pod, self._others(pod), allocatable_of(self.config))
+        """Return why a pod cannot be resized now, after the resizes that come before its own."""
+        workers, allocatable = self._running_workers(), allocatable_of(self.config)
+        pods = {worker.uid: worker.allocated for worker in workers}
+        waiting = [one.pod for one in workers if one.runs_on and pods[one.uid] is not one.pod]
+        waiting.sort(key=lambda one: resize_order(one, pods[uid_of(one)], self._statuses.get(one)))
+        for earlier in takewhile(lambda one: uid_of(one) != uid_of(pod), waiting):
+            others = (other for uid, other in pods.items() if uid != uid_of(earlier))
+            if pending_resize(earlier, others, allocatable) is None:
+                pods[uid_of(earlier)] = earlier
+        pods.pop(uid_of(pod), None)
+        pending = pending_resize(pod, pods.values(), allocatable)
+        if pending is None:
+            for worker in workers:
+                worker.room()
+        return pending
 
     def _container_ended(self, pod_uid: str) -> None:
         worker = self.workers.get(pod_uid)

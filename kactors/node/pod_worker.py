@@ -65,7 +65,7 @@ from kactors.runtime.clock import NANOSECONDS
 _QUICK_RETRY_SECONDS: Final = 2.0
 #: The pause while the node has no network. Source: ``backOffOnTransientErrorPeriod``.
 _NETWORK_RETRY_SECONDS: Final = 1.0
-#: Other pods may shrink, and a container may free memory, without waking this worker.
+#: A container may free memory, and a pod may be deleted by force, without waking this worker.
 _RESIZE_RETRY_SECONDS: Final = 10.0
 _GRACE_SECONDS: Final = 30
 _MOMENT: Final = 1e-6  # less might be no time at all: clocks count nanoseconds, sums do not
@@ -160,7 +160,7 @@ class PodWorker:
             self.wake()
 
     def room(self) -> None:
-        """Retry a pending resize, because another pod has left the node."""
+        """Retry a pending resize, because another pod has left the node or was resized."""
         if self._resizer.pending is not None:
             self.wake()
 
@@ -261,7 +261,7 @@ class PodWorker:
             if self._starter.waiting or not enabled("PLEGOnDemandRelist", self._node.config.minor):
                 self._await_relist()
         pause = min(pause, self._stopper.advance(view.running))
-        if self._resizer.pending is not None:
+        if self._resizer.is_retried:
             pause = min(pause, _RESIZE_RETRY_SECONDS)
         return max(0.0, min(pause, self._deadline() - self._wall_seconds()))
 

@@ -1,6 +1,7 @@
 """In-place resizes: allocated resources, and whether requested changes are possible.
 
-Source: kubernetes pkg/kubelet/allocation/allocation_manager.go (canResizePod),
+Source: kubernetes pkg/kubelet/allocation/allocation_manager.go (canResizePod,
+sortPendingResizes),
 pkg/kubelet/status/status_manager.go (SetPodResizePendingCondition),
 pkg/kubelet/kuberuntime/kuberuntime_manager.go (computePodResizeAction, validatePodResizeAction).
 """
@@ -13,11 +14,13 @@ from kactors import classes
 from kactors.api.meta import generation_of, get_condition
 from kactors.api.objects import Object
 from kactors.api.pods import all_containers, amount_of, has_pod_resources, total_requests
+from kactors.api.qos import qos_class
 
 #: Stands for the pod as a whole among the names of its containers.
 POD: Final = ""
+PENDING: Final = "PodResizePending"
 IN_PROGRESS: Final = "PodResizeInProgress"
-RESIZE_CONDITIONS: Final = ("PodResizePending", IN_PROGRESS)
+RESIZE_CONDITIONS: Final = (PENDING, IN_PROGRESS)
 DEFERRED: Final = "Deferred"
 ERROR: Final = "Error"
 _RESIZABLE: Final = ("cpu", "memory")
@@ -31,18 +34,12 @@ class PendingResize:
     """The reason why requested resources are not allocated.
 
     Attributes:
-        reason: ``Deferred`` if the node has too few resources; ``Error`` if a container uses more
-            than the new limit.
+        reason: ``Deferred``, since the node has too few resources.
         message: which resource is lacking.
     """
 
     reason: str
     message: str
-
-    @property
-    def condition(self) -> str:
-        """The type of the condition that reports it."""
-        return RESIZE_CONDITIONS[self.reason == ERROR]
 
 
 def resources_of(pod: Object) -> dict[str, Object]:
@@ -89,8 +86,8 @@ def allocation_in(status: Object, wanted: Allocation) -> dict[str, Object]:
 def add_allocation(
     status: Object,
     allocation: Allocation,
-    pending: PendingResize | None,
-    restarting: Allocation,
+    actual: Allocation,
+    reports: Mapping[str, Object],
     old: Object,
     now: str,
 ) -> None:
@@ -98,8 +95,8 @@ def add_allocation(
 
     Args:
         status: the pod's status, which is changed.
-        pending: the reason why requested resources are not allocated.
-        restarting: the previous resources of containers that must restart for a resize.
+        actual: the resources that the containers have.
+        reports: the reason and message of each condition of a resize, by its type.
         old: the previously reported status.
         now: the time, in the format of the API.
     """
@@ -109,11 +106,11 @@ def add_allocation(
             if (
                 resources or "containerID" in container
             ):  # apiservers see by it that a node can resize
-                container["resources"] = restarting.get(container["name"], resources)
+                container["resources"] = actual.get(container["name"]) or {}
             if requests := resources.get("requests"):
                 container["allocatedResources"] = requests
     if POD in allocation:
-        status["resources"] = allocation[POD]
+        status["resources"] = actual[POD]
         if requests := allocation[POD].get("requests"):
             status["allocatedResources"] = requests
     conditions = [
@@ -121,11 +118,6 @@ def add_allocation(
         for condition in status["conditions"]
         if condition["type"] not in RESIZE_CONDITIONS
     ]
-    reports: dict[str, Object] = {}
-    if pending is not None:
-        reports[pending.condition] = {"reason": pending.reason, "message": pending.message}
-    if restarting:
-        reports.setdefault(IN_PROGRESS, {})
     for kind, why in reports.items():
         before = get_condition({"status": old}, kind) or {}
         condition = {
@@ -162,6 +154,15 @@ def pending_resize(
     return None
 
 
+def resize_order(pod: Object, allocated: Object, status: Object) -> tuple[object, ...]:
+    """Return the key by which pending resizes get a node's room; those that need none are first."""
+    asked, has = total_requests(pod["spec"]), total_requests(allocated["spec"])
+    grows = any(asked.get(name, 0) > has.get(name, 0) for name in _RESIZABLE)
+    since = (get_condition({"status": status}, PENDING) or {}).get("lastTransitionTime") or ""
+    priority = pod["spec"].get("priority") or 0
+    return grows, -priority, qos_class(pod) != "Guaranteed", not since, since
+
+
 def resize_message(beginning: str, pod: Object, error: str = "") -> str:
     """Return the message for an event about a resize, including the requested resources.
 
@@ -187,13 +188,11 @@ def _limits_and_requests(resources: Object) -> Object:
     return {name: resources[name] for name in ("limits", "requests") if resources.get(name)}
 
 
-def memory_in_use(
-    pod: Object, before: Allocation, usage: Mapping[str, int]
-) -> PendingResize | None:
-    """Return why memory limits of running containers cannot be lowered; ``None`` if they can.
+def memory_in_use(pod: Object, before: Allocation, usage: Mapping[str, int]) -> str:
+    """Return why memory limits of running containers cannot be lowered; empty if they can.
 
     Args:
-        pod: the pod with its requested resources.
+        pod: the pod with its allocated resources.
         before: the resources that its containers have.
         usage: bytes that the running ones use, by name. Those that restart for new resources do
             not matter.
@@ -218,9 +217,9 @@ def memory_in_use(
                 f"({used[name]})"
             )
     if not problems:
-        return None
+        return ""
     text = problems[0] if len(problems) == 1 else f"[{', '.join(problems)}]"
-    return PendingResize(ERROR, f"cannot decrease memory limits: {text}")
+    return f"cannot decrease memory limits: {text}"
 
 
 def with_pod_limits(resources: Object, of_pod: Object | None) -> Object:
@@ -234,15 +233,23 @@ def with_pod_limits(resources: Object, of_pod: Object | None) -> Object:
     return {**resources, "limits": {**limits, **(resources.get("limits") or {})}}
 
 
-def needs_restart(container: Object, before: Object) -> bool:
-    """Return whether a container must be restarted for its new resources."""
-    after: Object = container.get("resources") or {}
-    changed = {
+def resized(before: Object | None, after: Object) -> set[str]:
+    """Return the resources whose request or limit is another amount."""
+
+    def amount(resources: Object | None, kind: str, name: str) -> int:
+        return amount_of(name, ((resources or {}).get(kind) or {}).get(name, 0))
+
+    return {
         name
         for name in _RESIZABLE
         for kind in ("requests", "limits")
-        if (before.get(kind) or {}).get(name) != (after.get(kind) or {}).get(name)
+        if amount(before, kind, name) != amount(after, kind, name)
     }
+
+
+def needs_restart(container: Object, before: Object) -> bool:
+    """Return whether a container must be restarted for its new resources."""
+    changed = resized(before, container.get("resources") or {})
     return any(
         policy["resourceName"] in changed and policy["restartPolicy"] == "RestartContainer"
         for policy in container.get("resizePolicy") or ()

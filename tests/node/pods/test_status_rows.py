@@ -17,7 +17,7 @@ import pytest
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object
 from kactors.node.pods.containers import PodRuntime
-from kactors.node.pods.resize import POD, PendingResize, add_allocation
+from kactors.node.pods.resize import POD, add_allocation
 from kactors.node.pods.status import generate_pod_status
 from tests.node.objects import EPOCH_NS, container, pod
 from tests.node.pods.runtime_view import sandbox, start
@@ -100,24 +100,16 @@ def test_the_messages_of_many_containers_are_shortened() -> None:
     assert set(messages) == {"é" * 128}
 
 
-DEFERRED = PendingResize("Deferred", "too much")
-FAILED = PendingResize("Error", "in use")
 GOING, WAITS = ("PodResizeInProgress", None), ("PodResizePending", "Deferred")
 
 
 @pytest.mark.parametrize(
-    ("pending", "restarting", "expected"),
-    [
-        (None, {}, []), (None, {"main": {}}, [GOING]), (DEFERRED, {}, [WAITS]),
-        (DEFERRED, {"main": {}}, [WAITS, GOING]),
-        (FAILED, {"main": {}}, [("PodResizeInProgress", "Error")]),
-    ],
-)  # fmt: skip
-def test_a_resize_may_wait_while_another_is_going_on(
-    pending: PendingResize | None, restarting: Object, expected: list[tuple[str, str | None]]
-) -> None:
+    "expected", [[], [GOING], [WAITS], [WAITS, GOING], [("PodResizeInProgress", "Error")]]
+)
+def test_a_resize_may_wait_while_another_is_going_on(expected: list[tuple[str, Any]]) -> None:
     new: Object = {"conditions": [{"type": "PodResizePending", "status": "True"}]}
-    add_allocation(new, {"main": {}}, pending, restarting, {}, TIME)
+    reports = {kind: {"reason": reason} if reason else {} for kind, reason in expected}
+    add_allocation(new, {"main": {}}, {"main": {}}, reports, {}, TIME)
     assert [
         (condition["type"], condition.get("reason")) for condition in new["conditions"]
     ] == expected
@@ -126,6 +118,6 @@ def test_a_resize_may_wait_while_another_is_going_on(
 def test_a_pod_shows_its_own_resources() -> None:
     own = {"requests": {"cpu": "300m", "memory": "300Mi"}}
     new: Object = {"conditions": [], "containerStatuses": [{"name": "a", "containerID": "x://a"}]}
-    add_allocation(new, {POD: own, "a": {}}, None, {}, {}, TIME)
+    add_allocation(new, {POD: own, "a": {}}, {POD: own}, {}, {}, TIME)
     assert (new["resources"], new["allocatedResources"]) == (own, own["requests"])
     assert new["containerStatuses"][0]["resources"] == {}
