@@ -134,6 +134,7 @@ class Prober:
         self._since: float | None = None
         self._only_readiness = False
         self._with_third_sync: list[str] = []
+        self._blocked_until = -inf  # before this relist, upstream's worker could not sync again
 
     @property
     def results(self) -> dict[Key, ProbeResult]:
@@ -151,6 +152,7 @@ class Prober:
         is_unprobed = self._since is None and not self._keeps_results
         if self._since is None and not self._only_readiness:
             self._since = current_time()
+        self._note_syncs(0)
         running = {status.id: status for status in view.running}
         for key in [key for key in self._trackers if key[0] not in running]:
             del self._trackers[key]
@@ -187,7 +189,16 @@ class Prober:
         The sync that it has caused sees them running, and their start causes a second one. If that
         is taken from the queue before a probe's initial result is added, a third one follows.
         """
-        ids = [status.id for status in view.running]
+        self._note_syncs(2)
+        self._race_for_third_sync([status.id for status in view.running])
+
+    def _note_syncs(self, further: int) -> None:
+        """Record the present sync, and a number of further ones; each needs a relist before it."""
+        if self._relists is not None:
+            until = self._relists.after(current_time()) + further * RELIST_SECONDS
+            self._blocked_until = max(self._blocked_until, until)
+
+    def _race_for_third_sync(self, ids: list[str]) -> None:
         if self._host.random("third sync", *ids).random() < _THIRD_SYNC_SHARE:
             self._with_third_sync = ids
 
@@ -324,7 +335,10 @@ class Prober:
                 if tracker.note(success=success):
                     self._changed()
                 if kind is ProbeKind.STARTUP and tracker.result is ProbeResult.SUCCESS:
+                    self._with_third_sync = []
                     if asked == initial_at and self._relists is not None:
+                        if asked < self._blocked_until:  # so each of the two results gets a sync
+                            self._race_for_third_sync([container_id])
                         # The initial result has just caused a sync, and the next needs a relist.
                         await sleep(self._relists.after(current_time()) - current_time())
                         readiness = self.results.get((container_id, ProbeKind.READINESS))
@@ -356,7 +370,6 @@ class Prober:
         """Probe the readiness of a started container immediately."""
         key = (status.id, ProbeKind.READINESS)
         if (waiting := self._trackers.get(key)) is not None:
-            self._with_third_sync = []
             self._start_probe(key, container, waiting.spec, status, known=False)
 
 

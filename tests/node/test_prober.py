@@ -248,3 +248,29 @@ def test_an_errored_probe_has_three_tries_in_each_period(monkeypatch: pytest.Mon
 
     run(main)
     assert [time - times[0] for time in times] == [0, 1, 2, 5, 6, 10]
+
+
+@pytest.mark.parametrize(("has_just_synced", "ready"), [(False, 21.5), (True, 12.5)])
+def test_a_startup_probe_that_finds_the_worker_blocked_can_cause_a_third_sync(
+    monkeypatch: pytest.MonkeyPatch, has_just_synced: bool, ready: float
+) -> None:
+    """That sync triggers the readiness probe after its initial delay."""
+    monkeypatch.setattr("kactors.node.prober._THIRD_SYNC_SHARE", 1.0)
+
+    async def main() -> None:
+        async with open_nursery() as nursery:
+            await sleep(1.01 - current_host().clock.wall_ns() % 10**9 / 1e9)
+            mounted = current_time()
+            readiness = {"periodSeconds": 10, "initialDelaySeconds": 12}
+            probes = {"startupProbe": {"periodSeconds": 10}, "readinessProbe": readiness}
+            story = Story(nursery, Ticker(1, mounted + 0.5), **probes)
+            story.prober.begin()
+            await story.begin()
+            await sleep(mounted + 9.6 - current_time())
+            if has_just_synced:
+                story.follow()
+            await sleep(15)
+            assert [round(at - mounted, 1) for at in story.changes] == [10, ready]
+            story.prober.stop()
+
+    run(main)
