@@ -83,6 +83,15 @@ def test_a_volume_can_be_read_only_by_its_source(tell):
     assert "Read-only file system" in error
 
 
+@pytest.mark.slow
+def test_the_paths_of_an_nfs_server_are_parts_of_one_tree(tell):
+    paths = {"a": "/tree/app", "b": "/tree//app/", "c": "/tree", "d": "/other"}
+    volumes = [{"name": key, "nfs": {"server": "files", "path": paths[key]}} for key in paths]
+    wanted = mounts(**{key: f"/{key}" for key in paths})
+    container = sh("touch /a/file; find /b /c /d -type f", volumeMounts=wanted)
+    assert tell(lambda user: user.output(container, volumes=volumes)) == ["/b/file", "/c/app/file"]
+
+
 def test_a_probe_whose_command_is_missing_restarts_nothing(tell):
     async def story(user):
         probe = {"exec": {"command": ["missing"]}, "periodSeconds": 1, "failureThreshold": 1}

@@ -221,10 +221,12 @@ class PodFolders:
             return self._host_path_folder(source["hostPath"])
         if "local" in source:
             folder = self._host_path_folder({"path": source["local"]["path"]})
-        elif "nfs" in source:
-            folder = self._shared_storage_folder(
-                f"{source['nfs']['server']}:{source['nfs']['path']}", content
-            )
+        elif folders.is_nfs(spec, content.source):
+            server = source["nfs"]["server"].lower().removesuffix(".")
+            folder = self._shared_storage_folder(f"{server}:", content, source["nfs"]["path"])
+        elif content.source and "csi" in source:
+            storage = f"{source['csi']['driver']}/{source['csi']['volumeHandle']}"
+            folder = self._shared_storage_folder(storage, content)
         elif content.source:
             folder = self._shared_storage_folder(name_of(content.source), content)
         else:
@@ -242,11 +244,14 @@ class PodFolders:
         folder.change(folders.write_atomically, files, modes)
         self._on_change()
 
-    def _shared_storage_folder(self, storage: str, content: VolumeDir) -> _Folder:
+    def _shared_storage_folder(self, storage: str, content: VolumeDir, path: str = "") -> _Folder:
         is_new = storage not in self._shared
         if is_new:
             self._shared[storage] = Volume(self._host)
-        folder = _Folder(self._shared[storage])
+        folder = _folder_in(self._shared[storage], path)
+        if not folder.real.exists():
+            is_new = True
+            folder.change(_make_open_folders)
         _follow(folder, content, copies=is_new)
         return folder
 
@@ -254,9 +259,7 @@ class PodFolders:
         if self._disk.root is None:
             self._disk.root = Volume(self._host, 0o755)
             self._disk.root.change(_make_node_folders)
-        root = self._disk.root
-        path = str(inside(root.path, source["path"]).relative_to(root.path))
-        folder = _Folder(root, "" if path == "." else path)
+        folder = _folder_in(self._disk.root, source["path"])
         folder.change(_check_node_path, source)
         return folder
 
@@ -274,6 +277,11 @@ class _Capacity:
             self._source = self._content.source
             self._bytes = value(field(self._source, "spec", "capacity", "storage", default="0"))
         return self._bytes
+
+
+def _folder_in(volume: Volume, path: str) -> _Folder:
+    resolved = str(inside(volume.path, path).relative_to(volume.path))
+    return _Folder(volume, "" if resolved == "." else resolved)
 
 
 def _mount_path_of(mount: Object) -> str:
@@ -327,6 +335,12 @@ def _make_folder(folder: Path, in_memory: bool) -> None:
     if not folder.exists():
         folder.mkdir()
         folder.chmod(0o1000 | _OPEN if in_memory else _OPEN)
+
+
+def _make_open_folders(folder: Path) -> None:
+    if not folder.exists():
+        _make_open_folders(folder.parent)
+        _make_folder(folder, in_memory=False)
 
 
 def _set_folder_permissions(folder: Path, group: int | None) -> None:
