@@ -5,7 +5,7 @@ pkg/kubelet/images/image_manager.go.
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from math import inf
 from typing import Final
@@ -96,6 +96,8 @@ class ContainerStarter:
         now = node.host.clock.wall_ns() / NANOSECONDS
         if ended and (left := node.restarts.left(key, ended, now)) > 0:
             return self._back_off(pod, container, node.restarts.seconds(key), left)
+        if last is not None:  # an attempt counts even if it fails; source: ``doBackOff``
+            node.restarts.next(key, ended, now)
         for needed in (*_with_images_of_volumes(pod, container), container):
             pause = await self._pull(pod, needed)
             if pause > 0:
@@ -107,8 +109,6 @@ class ContainerStarter:
             self.waiting[name] = Waiting("CreateContainerConfigError", str(error))
             node.tell(pod, WARNING, "Failed", f"Error: {error}")
             return self.retry_in(pod)
-        if last is not None:
-            node.restarts.next(key, ended, now)
         attempt = 0 if self._is_purged(pod, name, view) else next_attempt(view, name, old)
         try:
             mounts = mounts_of(pod, container, volumes, environment)
@@ -307,19 +307,20 @@ class ContainerStarter:
         key = f"{uid_of(pod)}/{image}"
         failed = self._pull_failed.get(image, -inf)
         left = node.pulls.left(key, failed, current_time()) if failed > -inf else 0.0
-        if left > 0:
+        if left > 0 and policy != "Never":
             message = f'Back-off pulling image "{image}"'
             if (before := self.waiting.get(name)) and before.reason == "ErrImagePull":
                 node.tell(pod, NORMAL, "BackOff", message)
                 node.tell(pod, WARNING, "Failed", "Error: ImagePullBackOff")
                 message = f"{message}: {before.reason}: {before.message}"
                 self.waiting[name] = Waiting("ImagePullBackOff", message)
-            self.waiting.setdefault(name, Waiting("ImagePullBackOff", message))
+            elif not before or before.reason != "ImagePullBackOff":
+                self.waiting[name] = Waiting("ImagePullBackOff", message)
             if node.config.timing.quick:
                 return seconds_to_sync(left, self._jitter(pod), RETRY_SECONDS)
             return self.retry_in(pod)
         try:
-            async with node.pull_lock:
+            async with nullcontext() if policy == "Never" else node.pull_lock:
                 if policy == "Always" or (policy != "Never" and image not in node.runtime.images()):
                     node.tell(pod, NORMAL, "Pulling", f'Pulling image "{image}"')
                 await self._pull_with_secrets(pod, container)

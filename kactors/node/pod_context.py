@@ -113,9 +113,9 @@ class PodMounts:
     async def mount(self, pod: Object) -> float:
         """Mount or update the volumes; return the seconds until a retry, or ``inf`` if done."""
         pod = as_mounted(pod)
-        self.is_stale, self._needs_objects = False, needs_objects(pod)
+        has_changed, self.is_stale, self._needs_objects = self.is_stale, False, needs_objects(pod)
         try:
-            self.volumes = await self._node.volumes.mount(pod)
+            self.volumes = await self._node.volumes.mount(pod, has_changed=has_changed)
         except VolumeNotAttached:
             now = current_time()
             self._attach_since = min(self._attach_since, now)

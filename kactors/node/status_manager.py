@@ -26,7 +26,7 @@ from kactors.client.errors import ClientError
 from kactors.client.rest import Client
 from kactors.node.pods.conditions import OWN_CONDITIONS
 from kactors.node.pods.resize import RESIZE_CONDITIONS
-from kactors.node.pods.status import TERMINATED_BY_KUBELET, is_terminal
+from kactors.node.pods.status import STATUSES, TERMINATED_BY_KUBELET, is_terminal
 from kactors.node.static_pods import MIRROR, SOURCE
 from kactors.node.timings import Ticker
 from kactors.runtime import Event, current_time, move_on_after
@@ -36,6 +36,7 @@ _MIRROR_SECONDS: Final = 1.0
 _GIVEN_UP: Final = (NotFound, Conflict)
 #: Merged by their items, in a patch: removed items would stay.
 _MERGED: Final = ("podIPs", "hostIPs")
+_OF_ADMITTED: Final = (*STATUSES, *_MERGED, "podIP", "hostIP")
 _EXPLANATIONS: Final = ("reason", "message")
 
 
@@ -66,14 +67,14 @@ def covers(known: Object, status: Object) -> bool:
                     return False
         elif known.get(name) != value:
             return False
-    return not _finished_resize_conditions(known, status)
+    return not _dropped_conditions(known, status)
 
 
-def _finished_resize_conditions(known: Object, status: Object) -> list[str]:
-    """Return the conditions of a finished resize, which must be removed."""
+def _dropped_conditions(known: Object, status: Object) -> list[str]:
+    """Return the conditions to remove, such as those of a finished resize or a rejected pod."""
     return [
         kind
-        for kind in RESIZE_CONDITIONS
+        for kind in (*OWN_CONDITIONS, *RESIZE_CONDITIONS)
         if get_condition({"status": known}, kind) and not get_condition({"status": status}, kind)
     ]
 
@@ -86,11 +87,13 @@ def said_of(known: Object, status: Object, written: Object | None = None) -> Obj
     both statuses (``pkg/util/pod.PatchPodStatus``).
     """
     merged = dict(status)
+    if "containerStatuses" not in status:  # the pod was rejected, perhaps after a reboot
+        merged = {**{name: None for name in _OF_ADMITTED if name in known}, **status}
     for name in _MERGED:
         if merged.get(name):
             merged[name] = [{"$patch": "replace"}, *merged[name]]
     merged["conditions"] = [
-        {"$patch": "delete", "type": kind} for kind in _finished_resize_conditions(known, status)
+        {"$patch": "delete", "type": kind} for kind in _dropped_conditions(known, status)
     ]
     for condition in status["conditions"]:
         own = condition["type"] in (*OWN_CONDITIONS, *RESIZE_CONDITIONS)

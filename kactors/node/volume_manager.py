@@ -1,8 +1,8 @@
 """The volume manager: mounts the volumes of pods, and updates their files.
 
 Objects are read from an apiserver's cache, and cached for a minute for all pods of the node; a new
-pod reads them again. New content replaces the old one as a whole, so a container never sees a
-mixture of both.
+or changed pod reads them again. New content replaces the old one as a whole, so a container never
+sees a mixture of both.
 
 Source: kubernetes pkg/kubelet/util/manager/cache_based_manager.go,
 pkg/kubelet/token/token_manager.go.
@@ -96,16 +96,19 @@ class VolumeManager:
         self._cache: dict[tuple[str, Reference], _Cached] = {}
         self._tokens: dict[tuple[str, TokenWanted], _Token] = {}
 
-    async def mount(self, pod: Object) -> dict[str, VolumeDir]:
+    async def mount(self, pod: Object, *, has_changed: bool = False) -> dict[str, VolumeDir]:
         """Mount or update the volumes of a pod; return their directories by name.
+
+        Args:
+            has_changed: whether the pod has. Operators annotate theirs to get a new Secret sooner.
 
         Raises:
             VolumeNotReady: an object does not exist, or no apiserver answers.
         """
         namespace, uid = namespace_of(pod), uid_of(pod)
-        is_new = uid not in self._volumes
+        again = has_changed or uid not in self._volumes
         for reference in references_of(pod):
-            await self.read(namespace, reference, again=is_new and reference.name != _ROOT_CA)
+            await self.read(namespace, reference, again=again and reference.name != _ROOT_CA)
         for wanted in tokens_of(pod):
             await self._refresh_token(pod, wanted)
         certificates: dict[str, dict[str, bytes]] = {}

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kactors.api.meta import is_true
 from kactors.api.registry import REGISTRY
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.addresses import DNS_IP
@@ -39,3 +40,23 @@ def test_the_servers_answer_if_their_image_has_a_digest() -> None:
         assert {pod["spec"]["containers"][0]["image"] for pod in pods} == {image}
         stack = cluster.world.network.tcp.stack("n1")
         assert stack.router.lookup(stack, "kube-dns.kube-system.svc.cluster.local") == [DNS_IP]
+
+
+@pytest.mark.slow
+def test_a_server_is_not_ready_until_it_has_read_the_api() -> None:
+    """So a rollout without rights gets stuck, and an old pod goes on answering."""
+    restart = {"spec": {"template": {"metadata": {"annotations": {"restarted": "1"}}}}}
+    with SimulatedCluster(Topology.of(1, 1, detail="fast")) as cluster:
+        cluster.wait_until_ready()
+        cluster.call(
+            lambda api: api.resource("clusterroles").patch("system:coredns", {"rules": []})
+        )
+        cluster.call(
+            lambda api: api.resource("deployments").patch("coredns", restart, "kube-system")
+        )
+        cluster.world.run_for(40)
+        states = [
+            ("restarted" in pod["metadata"]["annotations"], is_true(pod, "Ready"))
+            for pod in cluster.observer.objects("pods", "kube-system")
+        ]
+        assert sorted(states) == [(False, True), (True, False), (True, False)]

@@ -106,7 +106,80 @@ def test_after_a_reboot_a_pod_is_admitted_with_its_allocated_resources(resizing)
 def test_a_deferred_resize_happens_when_another_pod_shrinks(resizing):
     resizing.world.run_for(5)
     resizing.change("Pod", "other", asking("1"), "spec", "containers")
-    resizing.until(lambda: not is_deferred(resizing), 12)
+    resizing.until(lambda: not is_deferred(resizing), 2)
+
+
+@pytest.mark.parametrize(
+    ("priority", "limits", "winner"), [(0, False, "early"), (9, False, "late"), (0, True, "late")]
+)
+def test_deferred_resizes_get_room_by_priority_then_class_then_age(priority, limits, winner):
+    def sized(cpu, *, limits):
+        amounts = {"cpu": cpu, "memory": "1Gi"}
+        return [container(resources={"requests": amounts, "limits": amounts if limits else {}})]
+
+    with NodeCluster(capacity={"cpu": "4", "memory": "8Gi", "pods": "9"}) as cluster:
+        cluster.run_pod("late", containers=sized("1", limits=limits), priority=priority)
+        cluster.run_pod("early", containers=sized("1", limits=False))
+        cluster.run_pod("big", containers=asking("2"))
+        cluster.until_ready("late", "early", "big")
+        cluster.change("Pod", "early", sized("3", limits=False), "spec", "containers")
+        cluster.world.run_for(3)
+        cluster.change("Pod", "late", sized("3", limits=limits), "spec", "containers")
+        cluster.delete_pod("big")
+        cluster.world.run_for(15)
+        assert cluster.status(winner)["containerStatuses"][0]["allocatedResources"]["cpu"] == "3"
+
+
+def resize(cluster, cpu, memory, **more):
+    resources = {"requests": {"cpu": cpu, "memory": "1Mi"}, "limits": {"memory": memory}}
+    containers = [container(resources=resources, **more)]
+    if cluster.get("Pod", "web") is None:
+        behaviour = {"stop-seconds": "5", "memory-bytes": "500000000"}
+        cluster.run_pod(containers=containers, behaviour=behaviour)
+        cluster.until_ready("web")
+    else:
+        cluster.change("Pod", "web", containers, "spec", "containers")
+        cluster.world.run_for(1)
+
+
+def resize_state(cluster):
+    """Return the allocated CPU, the actual memory limit, the restarts, and the conditions."""
+    status = cluster.status()
+    (main,) = status["containerStatuses"]
+    reasons = {
+        it["type"]: it.get("reason") for it in status["conditions"] if "Resize" in it["type"]
+    }
+    limit = main["resources"]["limits"]["memory"]
+    return main["allocatedResources"]["cpu"], limit, main["restartCount"], reasons
+
+
+RESTARTING = [{"resourceName": "memory", "restartPolicy": "RestartContainer"}]
+
+
+def test_a_resize_with_a_restart_completes_while_a_later_one_is_deferred():
+    with NodeCluster(capacity={"cpu": "4", "memory": "8Gi", "pods": "9"}) as cluster:
+        for cpu, memory in (("1", "1Gi"), ("1", "2Gi"), ("5", "2Gi")):
+            resize(cluster, cpu, memory, resizePolicy=RESTARTING)
+        cluster.world.run_for(15)
+        assert resize_state(cluster) == ("1", "2Gi", 1, {"PodResizePending": "Deferred"})
+
+
+def test_a_limit_below_the_usage_is_allocated_but_not_applied_until_it_is_raised():
+    with NodeCluster() as cluster:
+        resize(cluster, "1", "1Gi")
+        resize(cluster, "2", "200Mi")
+        cluster.world.run_for(30)
+        assert resize_state(cluster) == ("2", "1Gi", 0, {"PodResizeInProgress": "Error"})
+        resize(cluster, "2", "900Mi")
+        assert resize_state(cluster) == ("2", "900Mi", 0, {})
+
+
+def test_another_notation_of_an_amount_restarts_nothing():
+    with NodeCluster() as cluster:
+        resize(cluster, "1", "1Gi", resizePolicy=RESTARTING)
+        resize(cluster, "2", "1073741824", resizePolicy=RESTARTING)
+        cluster.world.run_for(15)
+        assert resize_state(cluster) == ("2", "1073741824", 0, {})
 
 
 def test_a_pod_that_has_ended_has_no_pending_resize(resizing):
@@ -121,3 +194,71 @@ def test_a_passed_deadline_causes_an_event():
         cluster.world.run_for(20)
         objects = [decode(*stored) for stored in cluster.store.objects.values()]
         assert "DeadlineExceeded" in [obj.get("reason") for obj in objects]
+
+
+def waiting_reason(cluster, name="web"):
+    return cluster.status(name)["containerStatuses"][0]["state"].get("waiting", {}).get("reason")
+
+
+def test_a_reference_to_the_resources_of_an_unknown_container_holds_a_pod_back():
+    selector = {"resourceFieldRef": {"containerName": "mian", "resource": "limits.cpu"}}
+    volume = {"name": "v", "downwardAPI": {"items": [{"path": "cpu", **selector}]}}
+    with NodeCluster() as cluster:
+        cluster.run_pod("file", containers=[container(volumeMounts=MOUNTS)], volumes=[volume])
+        cluster.run_pod(containers=[container(env=[{"name": "CPU", "valueFrom": selector}])])
+        cluster.world.run_for(30)
+        assert waiting_reason(cluster, "file") == "ContainerCreating"
+        assert waiting_reason(cluster) == "CreateContainerConfigError"
+
+
+def test_a_changed_pod_gets_a_new_config_map_at_once_but_not_in_a_sub_path():
+    mounts = [*MOUNTS, {"name": "v", "mountPath": "/a", "subPath": "a"}]
+    volumes = [{"name": "v", "configMap": {"name": "c"}}]
+    with NodeCluster() as cluster:
+        meta = {"name": "c", "namespace": "default"}
+        cluster.put({"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta, "data": {"a": "1"}})
+        cluster.run_pod(containers=[container(volumeMounts=mounts)], volumes=volumes)
+        cluster.until_ready("web")
+        cluster.change("ConfigMap", "c", "2", "data", "a")
+        cluster.change("Pod", "web", {"certificate": "new"}, "metadata", "labels")
+        cluster.world.run_for(2)
+        files = cluster.life().runtime.files(cluster.containers()[0].id)
+        assert (files.read("/a"), files.read("/v/a")) == (b"1", b"2")
+
+
+def test_restarts_that_fail_prolong_the_back_off():
+    secret = {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {"name": "s", "namespace": "default"},
+    }
+    variable = {"name": "A", "valueFrom": {"secretKeyRef": {"name": "s", "key": "a"}}}
+    with NodeCluster() as cluster:
+        cluster.put({**secret, "data": {"a": "YQ=="}})
+        cluster.run_pod(containers=[container(env=[variable])], behaviour={"run-seconds": "9"})
+        cluster.until_ready("web")
+        cluster.put(secret)
+        for reason in ("CreateContainerConfigError", "CrashLoopBackOff") * 2:
+            cluster.until(lambda reason=reason: waiting_reason(cluster) == reason, 120)
+
+
+def test_an_image_that_is_never_pulled_does_not_wait_for_other_pulls():
+    with NodeCluster() as cluster:
+        cluster.run_pod("large", behaviour={"pull-seconds": "300"})
+        cluster.world.run_for(5)
+        local = container(image="local:1", imagePullPolicy="Never")
+        cluster.run_pod(containers=[local], behaviour={"pull-seconds": "1"})
+        cluster.world.run_for(20)
+        assert waiting_reason(cluster) == "ErrImageNeverPull"
+
+
+def test_a_pod_that_is_rejected_after_a_reboot_loses_its_conditions_and_containers():
+    with NodeCluster() as cluster:
+        cluster.run_pod()
+        cluster.until_ready("web")
+        cluster.world.crash("n1")
+        cluster.change("Pod", "web", {"disk": "ssd"}, "spec", "nodeSelector")
+        cluster.world.hosts["n1"].machine.restart()
+        cluster.until(lambda: cluster.phase() == "Failed", 30)
+        status = cluster.status()
+        assert not any(map(status.get, ("conditions", "containerStatuses", "podIP", "podIPs")))

@@ -22,9 +22,9 @@ def status(phase: str, **more: Any) -> Object:
 
 def test_a_status_is_covered_by_one_that_says_the_same_and_more() -> None:
     """Conditions of others do not matter, nor does the order."""
-    scheduled = {"type": "PodScheduled", "status": "True"}
+    gate = {"type": "example.org/gate", "status": "True"}
     known = status("Running", podIP="1.1.1.1")
-    known["conditions"].insert(0, scheduled)
+    known["conditions"].insert(0, gate)
     assert covers(known, status("Running"))
     assert not covers(known, status("Failed"))
     assert not covers(known, status("Running", hostIP="2.2.2.2"))

@@ -81,6 +81,10 @@ class StoredNames:
 
     objects: Callable[[str, str], Iterable[Object]]
 
+    def is_ready(self) -> bool:
+        """Return True, since there is no cache to fill."""
+        return True
+
     def answer(self, query: DnsQuery) -> DnsAnswer:
         """See `NameServer.answer`."""
         index, name, loaded = DnsIndex(_ZONE), query.name, set[str]()

@@ -97,6 +97,10 @@ class DnsQuery(Request[DnsAnswer]):
 class NameServer(Protocol):
     """A simulated program that answers DNS queries."""
 
+    def is_ready(self) -> bool:
+        """Return whether it has read the API; CoreDNS's plugin ``ready`` reports that."""
+        ...
+
     def answer(self, query: DnsQuery) -> DnsAnswer:
         """Answer a question from the present state of the caches."""
         ...

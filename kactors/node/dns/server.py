@@ -68,6 +68,10 @@ class DnsServer(Actor):
                 await self._synced.wait()
         return self.answer(query)
 
+    def is_ready(self) -> bool:
+        """Return whether the informers have synchronised."""
+        return self._synced.is_set()
+
     def answer(self, query: DnsQuery) -> DnsAnswer:
         """Answer a question from the present state of the informers."""
         if not self._synced.is_set():

@@ -11,10 +11,15 @@ from typing import Final
 
 from kactors.api.meta import namespace_of
 from kactors.api.objects import Object
-from kactors.api.pods import all_containers
 from kactors.node.errors import ConfigMissing
 from kactors.node.pods.env_file import MalformedLine, variable_in
-from kactors.node.pods.volumes import Reference, default_limits, pod_field, resource_field
+from kactors.node.pods.volumes import (
+    Reference,
+    container_named,
+    default_limits,
+    pod_field,
+    resource_field,
+)
 
 Find = Callable[[Reference], Object | None]
 ReadFile = Callable[[str, str], bytes]
@@ -102,8 +107,9 @@ def _value_from(
         return pod_field(pod, source["fieldRef"]["fieldPath"])
     if "resourceFieldRef" in source:
         selector = source["resourceFieldRef"]
-        name = selector.get("containerName") or container["name"]
-        about = next((spec for spec in all_containers(pod) if spec["name"] == name), container)
+        name = selector.get("containerName")
+        if (about := container_named(pod, name) if name else container) is None:
+            raise ConfigMissing(f"container {name} not found")
         return resource_field(about, selector, default_limits(pod, allocatable))
     selected = _source(source, _KEY)
     if selected is None:

@@ -269,9 +269,10 @@ def _container_statuses(
 
 
 def rejected_pod_status(pod: Object, rejection: Rejection, old: Object, now_ns: int) -> Object:
-    """Return the ``PodStatus`` of a rejected pod, which has no containers.
+    """Return the ``PodStatus`` of a rejected pod, which has no containers, addresses or conditions.
 
-    Source: kubernetes pkg/kubelet/kubelet.go (rejectPod).
+    Source: kubernetes pkg/kubelet/kubelet.go (rejectPod), status/status_manager.go
+    (mergePodStatus).
     """
     return {
         "phase": "Failed",
@@ -279,7 +280,7 @@ def rejected_pod_status(pod: Object, rejection: Rejection, old: Object, now_ns: 
         "message": f"Pod was rejected: {rejection.message}",
         "startTime": old.get("startTime") or format_time(now_ns),
         "qosClass": qos_class(pod),
-        "conditions": old.get("conditions") or [],
+        "conditions": [],
     }
 
 

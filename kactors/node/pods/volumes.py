@@ -157,7 +157,7 @@ def volume_files(
         allocatable: the allocatable resources of the node, which are the default limits.
 
     Raises:
-        VolumeNotReady: an object or one of its keys is missing.
+        VolumeNotReady: an object, one of its keys, or a named container is missing.
     """
     files: dict[str, bytes] = {}
     for source in _sources(volume):
@@ -179,9 +179,8 @@ def _downward(pod: Object, item: Object, allocatable: Mapping[str, str]) -> str:
         return pod_field(pod, item["fieldRef"]["fieldPath"])
     selector = item["resourceFieldRef"]
     wanted = selector["containerName"]
-    container = next(
-        (container for container in all_containers(pod) if container["name"] == wanted), {}
-    )
+    if (container := container_named(pod, wanted)) is None:
+        raise VolumeNotReady(f"container {wanted} not found")
     return resource_field(container, selector, default_limits(pod, allocatable))
 
 
@@ -247,6 +246,11 @@ def pod_field(pod: Object, path: str) -> str:
         if path.startswith(prefix):
             return values.get(path[len(prefix) : -2], "")
     return ""
+
+
+def container_named(pod: Object, name: str) -> Object | None:
+    """Return the container that a ``resourceFieldRef`` names. Source: ``findContainerInPod``."""
+    return next((spec for spec in all_containers(pod) if spec["name"] == name), None)
 
 
 def default_limits(pod: Object, allocatable: Mapping[str, str]) -> Mapping[str, str]:

@@ -43,6 +43,7 @@ from kactors.runtime import Clock, Random, current_time, sleep
 from kactors.runtime.clock import NANOSECONDS
 
 if TYPE_CHECKING:
+    from kactors.node.dns.records import NameServer
     from kactors.node.runtime.web_commands import Web
 
 
@@ -82,6 +83,7 @@ class SimulatedRuntime:
     Attributes:
         access: the access to logs, commands and ports of all containers.
         networks: the addresses and ports of pods, for real programs.
+        name_servers: the DNS servers that run in containers, by the IDs of these.
         on_start: called with each container that starts, and its sandbox, if set.
         is_held: tells whether a pod still has to wait for its sandbox, as on a slow node.
         node_memory: the bytes of the node's memory; 0 until the kubelet has set it.
@@ -113,6 +115,7 @@ class SimulatedRuntime:
         self.access: ContainerAccess = self.simulated_access
         self.networks = PodNetworks(machine, self._has_tcp_listener, self.simulated_access.forward)
         self.web: Callable[[SandboxStatus], Web] | None = None
+        self.name_servers: Mapping[str, NameServer] = {}
         self.on_start: Callable[[ContainerStatus, SandboxStatus], None] | None = None
         self.is_held: Callable[[Object], bool] = lambda _: False
         self.delays = RuntimeDelays()
@@ -494,6 +497,9 @@ class SimulatedRuntime:
         if container is None:
             return False
         container.unreachable = False
+        server = self.name_servers.get(container_id)
+        if server and not server.is_ready() and field(probe, "httpGet", "path") == "/ready":
+            return False
         if "exec" not in probe and (links := self.networks.faulty_links) is not None:
             ends = self.networks.link_ends(container.first.pod_uid)
             until = current_time() + float(probe.get("timeoutSeconds") or 1)

@@ -16,16 +16,17 @@ from kactors.node.pods.mounts import (
 )
 from kactors.node.runtime.cri import VolumeDir
 from kactors.node.runtime.files import ContainerFiles
-from tests.node.objects import container
+from tests.node.objects import container, pod
 
 NAMES = {"POD_NAME": "bar", "ANNOTATION": ""}
+POD = pod(volumes=[{"name": "v", "emptyDir": {}}])
 
 
 def test_mounts_are_by_path() -> None:
     """A volume that is not mounted yet is absent."""
     there = VolumeDir()
     mounts = [{"name": "v", "mountPath": "/etc/x/"}, {"name": "w", "mountPath": "/y"}]
-    assert mounts_of(container(volumeMounts=mounts), {"v": there}, {}) == {"/etc/x": there}
+    assert mounts_of(POD, container(volumeMounts=mounts), {"v": there}, {}) == {"/etc/x": there}
 
 
 def test_a_part_of_a_volume_is_mounted_by_its_path() -> None:
@@ -35,7 +36,7 @@ def test_a_part_of_a_volume_is_mounted_by_its_path() -> None:
         {"name": "v", "mountPath": "/etc/app.yaml", "subPath": "app.yaml"},
         {"name": "v", "mountPath": "/data", "subPath": "data/"},
     ]
-    files = ContainerFiles(mounts_of(container(volumeMounts=mounts), {"v": volume}, {}))
+    files = ContainerFiles(mounts_of(POD, container(volumeMounts=mounts), {"v": volume}, {}))
     assert (files.read("/etc/app.yaml"), files.read("/data/x")) == (b"one", b"two")
     assert list(files.below("/")) == ["/data/x", "/etc/app.yaml"]
     assert (files.is_directory("/data"), files.is_directory("/etc/app.yaml")) == (True, False)
