@@ -83,7 +83,7 @@ class NodeRouter:
         self._stack = stack
         self._life = life
         self._plane = plane
-        self._name_servers = life.runtime.name_servers = name_servers
+        self._name_servers = name_servers
 
     @cached_property
     def _routing_random(self) -> Random:

@@ -76,7 +76,6 @@ class Programs:
         cluster: SimulatedCluster,
         truth: GroundTruth,
         programs: Sequence[CustomProgram],
-        _cleanup: object = None,
     ) -> None:
         self._cluster = cluster
         self._truth = truth

@@ -156,9 +156,8 @@ class RunEnvironment:
         self.cluster, self.world, self.truth = cluster, cluster.world, truth
         self.acceptance = acceptance
         self.interrupted = False
-        with ExitStack() as cleanup:  # if a program is refused, nobody else would clean up
-            self.programs = Programs(cluster, truth, scenario.programs, cleanup)
-            self._open = cleanup.pop_all()
+        self.programs = Programs(cluster, truth, scenario.programs)
+        self._open = ExitStack()
         self._workload_applied = False
         self.traffic: dict[str, Traffic] = {}
         self.clock = ScenarioClock(cluster, self.truth)
