@@ -26,6 +26,10 @@ def ignore_warning(_warning: str) -> None:
     """Ignore a warning of an apiserver: the default."""
 
 
+def _ignore_request(_request: ApiRequest) -> None:
+    pass
+
+
 def _no_token() -> str:
     return ""
 
@@ -71,7 +75,7 @@ class ClientConfig:
             shared.
         divert_events: takes the Events that a component records, which are then not written.
         on_event: called with each Event that a component records, whether or not it gets stored.
-        on_write: called with each request that writes, before it is sent.
+        on_request: called with each request, before it is sent.
         client_go: whether to recover as slowly as client-go: stay with a silent replica for up to
             45 s, give up a call that all replicas refuse, and back off from a refused watch for up
             to a minute. Otherwise calls are retried until their timeout, and watches resume soon.
@@ -96,7 +100,7 @@ class ClientConfig:
     own_copies: bool = True
     divert_events: Callable[[dict[str, Any]], None] | None = attrs.field(default=None, repr=False)
     on_event: Callable[[dict[str, Any]], None] | None = attrs.field(default=None, repr=False)
-    on_write: Callable[[ApiRequest], None] | None = attrs.field(default=None, repr=False)
+    on_request: Callable[[ApiRequest], None] = attrs.field(default=_ignore_request, repr=False)
     client_go: bool = False
     is_down: Callable[[str], bool] = attrs.field(default=is_never_down, repr=False)
     minor: int = MINOR

@@ -155,8 +155,7 @@ class Session:
             Unavailable: no replica has responded in time; the request was not executed.
         """
         config, reads = self.config, request.verb in READS
-        if config.on_write is not None and not reads:
-            config.on_write(request)
+        config.on_request(request)
         wait = 0.0 if self._limiter is None else max(0.0, self._limiter.when(request))
         if wait := wait + (_WRITE_SECONDS if config.client_go and not reads else 0.0):
             await sleep(wait)

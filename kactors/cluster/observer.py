@@ -99,7 +99,7 @@ class Observer:
 
     Attributes:
         on_made: called with each actor when it is made, before it starts, and with its host.
-        on_write: called with a step, or the owner of a fault, and each write that it requests.
+        on_request: called with the owner of a fault, and each of its requests.
         on_kill: called with the owner of a fault, and each container that it ends.
     """
 
@@ -113,13 +113,13 @@ class Observer:
         self._machines: dict[str, NodeMachine] = {}
         self._committed = _CommittedState()
         self.on_made: list[Callable[[str, Actor], None]] = [self._committed.follow]
-        self.on_write: list[Callable[[Any, ApiRequest], None]] = []
+        self.on_request: list[Callable[[str, ApiRequest], None]] = []
         self.on_kill: list[Callable[[str, ContainerStatus], None]] = []
 
-    def note_write(self, origin: Any, request: ApiRequest) -> None:
-        """Tell the listeners that a step or a fault requests a write."""
-        for listener in self.on_write:
-            listener(origin, request)
+    def note_request(self, owner: str, request: ApiRequest) -> None:
+        """Tell the listeners about a request of a fault."""
+        for listener in self.on_request:
+            listener(owner, request)
 
     def observed(self, host: str, plan: ActorPlan) -> Callable[[], Actor]:
         """Wrap the factory of a plan, so that the observer knows each actor."""

@@ -77,7 +77,7 @@ class PodKiller:
     async def _delete(self, owner: str, pods: list[Object], grace: float | None) -> None:
         """Delete pods through the API."""
         options = None if grace is None else {"gracePeriodSeconds": round(grace)}
-        client = self._connect(on_write=partial(self._observer.note_write, owner))
+        client = self._connect(on_request=partial(self._observer.note_request, owner))
         for pod in pods:
             with suppress(ApiError, ClientError):  # it may be gone, or the apiservers
                 await client.resource("pods").delete(

@@ -162,7 +162,7 @@ class Call:
         name: the name that was called.
         service: ``namespace/name``, if it went through a Service's address.
         pod: ``namespace/name`` of the pod that answered; empty if none did.
-        attempt: the progress of a call that was not served.
+        attempt: its route, and what has stopped it.
     """
 
     began_s: float
@@ -424,8 +424,7 @@ class TrafficClient(Actor):
             traffic.end(ticket)
         if target.keep_alive and connection is not None and outcome is CallOutcome.SERVED:
             self._idle.setdefault(ip, []).append((connection, dialer.attempt.host))
-        attempt = None if outcome is CallOutcome.SERVED else dialer.attempt
-        took_s = current_time() - began
+        took_s, attempt = current_time() - began, dialer.attempt
         answered = ("", "", "", "")
         if connection is not None:
             end = connection.end

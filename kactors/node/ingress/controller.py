@@ -215,12 +215,14 @@ class IngressController(Actor):
         """Forward a request to its Service."""
         await self._informers.wait_for_cache_sync()
         backend, node = find_backend(self._served(), asked.host, asked.path), self._context.node
+        request = asked.host, asked.path
         if backend is None:
-            return Fetched(404, obstacle=Obstacle(Stop.NO_INGRESS_RULE, node))
+            return Fetched(404, obstacle=Obstacle(Stop.NO_INGRESS_RULE, node, request=request))
         service = self._services.get(backend.service, backend.namespace)
         key, port = f"{backend.namespace}/{backend.service}", _port_of(service, backend)
         if service is None or port is None:
-            return Fetched(503, key, obstacle=Obstacle(Stop.NO_BACKEND, node, service=key))
+            obstacle = Obstacle(Stop.NO_BACKEND, node, service=key, request=request)
+            return Fetched(503, key, obstacle=obstacle)
         if not (targets := await self._targets(service, port)):
             return Fetched(503, key, obstacle=Obstacle(Stop.NO_ENDPOINT, node, service=key))
         target, attempt = self._random.choice(targets), Attempt()

@@ -49,7 +49,7 @@ def forbidding(
     target: Object | None,
     namespace_labels: Callable[[str], Mapping[str, str]],
 ) -> tuple[str, ...]:
-    """Return the policies that isolate a pod, as ``namespace/name``, unless one allows a connection.
+    """Return the policies that select a pod, as ``namespace/name``; none if one allows a call.
 
     Args:
         policies: the policies in the pod's namespace.

@@ -42,6 +42,7 @@ class Obstacle:
             ``namespace/name``.
         containers: the latest instance of each container of the pod that was reached: its name,
             the number of its earlier instances, and whether it was running.
+        request: the host and the path for which an Ingress controller has found no Service.
     """
 
     stop: Stop
@@ -55,3 +56,4 @@ class Obstacle:
     client_uid: str = ""
     policies: tuple[str, ...] = ()
     containers: tuple[tuple[str, int, bool], ...] = ()
+    request: tuple[str, str] = ("", "")

@@ -18,7 +18,7 @@ from kactors.cluster.traffic import Call, CallOutcome, Traffic
 from kactors.scenario.assertions.predicates import Predicate, Undecided
 from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.view import View
-from kactors.scenario.why.calls import api_problem, call_cause, explain_calls
+from kactors.scenario.why.calls import api_problem, explain_calls
 from kactors.scenario.why.explanation import Explanation
 from kactors.scenario.why.nodes import master_troubles
 from kactors.scenario.why.records import Records
@@ -45,7 +45,7 @@ class Served(Predicate):
     least: int = attrs.field(default=1, kw_only=True)
 
     def missing(self, view: View) -> str:
-        """Describe the calls that were not served, with the reason for the latest failure."""
+        """Describe the calls that were not served, with the outcome of the latest one."""
         traffic = view.traffic.get(self.service)
         if traffic is None:
             return f"no client calls {self.service}: add Calls({self.service!r}) to the scenario"
@@ -64,10 +64,9 @@ class Served(Predicate):
         if not lost or (len(calls) - len(lost)) / len(calls) >= self.share:
             return ""
         last = lost[0]
-        why = "" if view.records is None else call_cause(view.records, last).sentence
         return (
             f"{len(lost)} of {len(calls)} calls of {self.service} were not served; the latest, "
-            f"from {last.source}: {why or last.outcome.value}"
+            f"from {last.source}: {last.outcome.value}"
         )
 
     def unmatched(self, view: View) -> str:

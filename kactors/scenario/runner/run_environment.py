@@ -192,7 +192,7 @@ class RunEnvironment:
         self.histories: dict[str, list[History]] = {}
         self.connections = FailedConnections(self.world.network.tcp, self.records)
         self.admin = Administrator(cluster, self.clock, self.timeline.steps.append, self.redactor)
-        self.admin.on_write = self._note_write_of_step
+        self.admin.on_request = self._note_request_of_step
         self.is_up = False
         self.begun_s = self.wall_s = 0.0
 
@@ -243,7 +243,7 @@ class RunEnvironment:
             environment.busy_loops = loops
             environment.oracles.insert(0, loops)
         cluster.blueprint.on_event.append(environment.records.emitted)
-        cluster.observer.on_write.append(environment.records.requested)
+        cluster.observer.on_request.append(environment.records.requested)
         cluster.observer.on_kill.append(environment.records.killed)
         environment.records.pod_faults = cluster.world.network.tcp.pod_links.met
         return environment
@@ -262,7 +262,7 @@ class RunEnvironment:
         self.cluster.observer.on_made.append(records.made)
         return records
 
-    def _note_write_of_step(self, step: object, request: ApiRequest) -> None:
+    def _note_request_of_step(self, step: object, request: ApiRequest) -> None:
         if self.is_up:  # earlier ones only apply the workload
             self.records.requested(step, request)
 
@@ -609,7 +609,8 @@ class RunEnvironment:
     def object_to(self, violation: Violation) -> None:
         """Record a violation with its logs; unless it has an explanation, with that of its pods."""
         records = self.records
-        named = pods_named(records, violation.text)[:_EXPLAINED_MAX]
+        told = "\n".join((violation.text, *(link.text for link in violation.explanation.links)))
+        named = pods_named(records, told)[:_EXPLAINED_MAX]
         fates = [explain(records, name, namespace)[-1] for namespace, name in named]
         lives = [lives_of(records, *key)[-1] for key in named]
         explanation = violation.explanation or explain_pods(records, lives)
@@ -624,7 +625,7 @@ class RunEnvironment:
                 violation,
                 text=violation.finding.masked(self.redactor.mask),
                 why=tuple(fates),
-                logs=self.logs.tails_for(violation.text, _LOGS_MAX),
+                logs=self.logs.tails_for(told, _LOGS_MAX),
                 explanation=explanation.masked(self.redactor.mask),
             )
         )

@@ -94,7 +94,7 @@ class Administrator:
         has_faults: whether the run has faults.
         script: the steps of the scenario, by which an error says which one was refused.
         refused: the error of a step that apiservers always refuse, which ends the run.
-        on_write: called with a step and each write that it requests.
+        on_request: called with a step and each of its requests.
     """
 
     def __init__(
@@ -114,7 +114,7 @@ class Administrator:
         self.has_faults = self._is_installing = False
         self.script: tuple[AnyStep, ...] = ()
         self.refused: InvalidScenario | None = None
-        self.on_write: Callable[[AnyStep, ApiRequest], None] = lambda _step, _request: None
+        self.on_request: Callable[[AnyStep, ApiRequest], None] = lambda _step, _request: None
         self._cluster = cluster
         self._clock = clock
         self._note = note
@@ -265,7 +265,7 @@ class Administrator:
         if isinstance(step, EtcdStep):
             return partial(step.perform, self._cluster.etcd_client())
         client = self._cluster.client(
-            on_warning=partial(self._warned, step), on_write=partial(self.on_write, step)
+            on_warning=partial(self._warned, step), on_request=partial(self.on_request, step)
         )
         if type(step) is DrainInTurn:  # a new beginning would leave a later node cordoned
             return partial(drain_in_turn, client, list(step.nodes), self.spared)

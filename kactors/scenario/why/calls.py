@@ -13,7 +13,7 @@ from typing import Final
 
 import attrs
 
-from kactors.api.meta import is_being_deleted, name_of
+from kactors.api.meta import is_being_deleted, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
 from kactors.cluster.simulated import ADMIN_HOST
@@ -37,10 +37,12 @@ from kactors.scenario.why.nodes import (
     slow_link,
     way_trouble,
 )
-from kactors.scenario.why.objects import WORKLOAD_KINDS, absence, of_object, selects
+from kactors.scenario.why.objects import WORKLOAD_KINDS, absence, of_object, selects, workload_of
 from kactors.scenario.why.records import Records
 from kactors.scenario.why.settings import behaviour, by_field, container_path
+from kactors.scenario.why.unready import states_of
 from kactors.scenario.why.workloads import Shortage, is_ready, loss_of, not_replaced, workloads_of
+from kactors.transport.streams.sim.pod_links import LinkEnd
 
 _UNKNOWN: Final = ", for an unknown reason"
 _NAMED_MAX: Final = 3
@@ -69,7 +71,7 @@ def call_causes(records: Records, calls: Iterable[Call]) -> tuple[Cause, ...]:
 
 def explain_calls(records: Records, calls: Sequence[Call]) -> Explanation:
     """Explain failed calls, and the lack of pods behind the latest one that has found none."""
-    triggers, blockers, services = [], [], []
+    triggers, blockers, services, parts = [], [], [], []
     shortages: dict[tuple[str, str], _Route] = {}
     for call, count in _phases(calls, lambda call: call_cause(records, call).likeness):
         route = _Route(records, call)
@@ -83,8 +85,8 @@ def explain_calls(records: Records, calls: Sequence[Call]) -> Explanation:
             triggers.append(cause)
         else:
             blockers.append(cause)
-        blockers += route.further_blockers
-    parts = [one.explanation() for route in shortages.values() for one in route.shortages]
+        parts.append(route.further)
+    parts += [one.explanation() for route in shortages.values() for one in route.shortages]
     return Explanation.merged([Explanation.of(triggers, blockers).about(*services), *parts])
 
 
@@ -118,7 +120,7 @@ def _phases(calls: Iterable[Call], reason: Callable[[Call], object]) -> Iterator
                 and end - start > 1
                 and (first := reason(series[start])) != reason(series[-1])
             ):
-                end = bisect_left(series, True, start + 1, key=lambda call: reason(call) != first)  # noqa: B023
+                end = bisect_left(series, True, start + 1, key=lambda call: reason(call) != first)
                 searches -= 1
             yield series[end - 1], end - start
             start = end
@@ -143,7 +145,7 @@ class _Route:
     Attributes:
         service: the namespace and the name of the Service whose rule was applied last.
         shortages: set by `cause` if the Service had no ready pod: those of its workloads.
-        further_blockers: set by `cause`: what makes further calls take the same way.
+        further: set by `cause`: further causes, such as why calls go on taking the same way.
     """
 
     def __init__(self, records: Records, call: Call) -> None:
@@ -159,7 +161,7 @@ class _Route:
         namespace, name, self._named_pod = _service_of(records, call.name)
         self.service = namespace, name
         self.shortages: list[Shortage] = []
-        self.further_blockers: list[Cause] = []
+        self.further = Explanation()
 
     def _link(self, text: str, cause: Cause | None = None) -> Cause:
         return Cause(self.begin_s, text, "call", cause)
@@ -181,7 +183,7 @@ class _Route:
                 unknown = self._link(f"the DNS servers did not know the name {call.name} yet", lag)
                 return self._name_problem() or unknown
             case CallOutcome.LOOKUP_FAILED if self._obstacle.stop is Stop.NO_ANSWER:
-                # The servers refuse an unknown name with a dot, as it may be outside of the cluster.
+                # The servers refuse an unknown name with a dot: it may be outside of the cluster.
                 if problem := self._name_problem():
                     return problem
             case CallOutcome.MISROUTED:
@@ -229,17 +231,8 @@ class _Route:
                 return self._link(
                     f"the DNS server on {obstacle.host} had not read the API yet", lag
                 )
-            case Stop.NO_INGRESS_RULE:
-                return self._link("no Ingress has a rule for the host and the path of the call")
-            case Stop.NO_BACKEND:
-                gone = (
-                    None
-                    if self._stored
-                    else absence(records, ("services", *self.service), self._at_s)
-                )
-                return self._link(
-                    f"the Ingress names a Service {name}, or a port, that is missing", gone
-                )
+            case Stop.NO_INGRESS_RULE | Stop.NO_BACKEND:
+                return self._ingress_problem()
             case Stop.NO_LISTENER | Stop.HANGS if life is not None:
                 return self._no_listener(life)
             case Stop.NO_ANSWER:
@@ -356,8 +349,40 @@ class _Route:
 
             text += f"; the load balancer takes up to {NOTICE_SECONDS:g} s to notice that"
             return self._too_early(life, text, NOTICE_SECONDS)
+        if life is not None and life.exists and life.mark is None:
+            return self._link(text, states_of(records, life.last, self._at_s)[0])
         cause = self._link(text, life and loss_of(records, life, self._at_s))
         return self._by_service(cause, (policy,), "use Cluster, or run a pod on each node")
+
+    def _ingress_problem(self) -> Cause:
+        """Return why an Ingress controller has found no Service for a request."""
+        from kactors.node.ingress.controller import find_backend  # few runs have one
+
+        records, at_s, (host, path) = self._records, self._at_s, self._obstacle.request
+        cause = self._link(f"no Ingress has a rule for {host}{path}")
+        for key in [*records.names("ingresses")]:
+            changes = [*records.past("ingresses", *key, at_s)]
+            ingress = records.state("ingresses", *key, at_s)
+            if ingress and find_backend([ingress], host, path):
+                if self._obstacle.stop is Stop.NO_INGRESS_RULE:
+                    cause = self._link(f"no controller serves the class of {of_object(ingress)}")
+                    advice = "name a class of the controller"
+                    return by_field(
+                        records, cause, ingress, ("spec", "ingressClassName"), at_s, advice
+                    )
+                gone = None if self._stored else absence(records, ("services", *self.service), at_s)
+                text = f"{of_object(ingress)} names a Service or a port that does not exist"
+                advice = "" if gone else "correct the backend"
+                return by_field(
+                    records, self._link(text, gone), ingress, ("spec", "rules"), at_s, advice
+                )
+            if any(
+                find_backend([change.before], host, path) for change in changes if change.before
+            ):
+                if not ingress:
+                    return attrs.evolve(cause, cause=absence(records, ("ingresses", *key), at_s))
+                return by_field(records, cause, ingress, ("spec", "rules"), at_s, "keep that rule")
+        return cause
 
     def _policy(self, life: PodLife | None) -> Cause:
         obstacle, records = self._obstacle, self._records
@@ -416,9 +441,8 @@ class _Route:
             return by_field(records, cause, pod, path, self._at_s, "raise it" if is_own else "")
         advice = f"let the pod serve on, with `sleep: {{seconds: {needed_s + 3:g}}}`"
         hook = field(pod["spec"]["containers"][0], "lifecycle", "preStop", default={})
-        if "httpGet" in hook or "sleep" not in " ".join(
-            field(hook, "exec", "command") or ["sleep"]
-        ):
+        command = " ".join(field(hook, "exec", "command", default=()))
+        if "httpGet" in hook or (command and "sleep" not in command):
             advice += "; a command or a request ends at once except in a real image"
         hook_path = ("spec", "containers", 0, "lifecycle", "preStop")
         return by_field(records, cause, pod, hook_path, self._at_s, advice)
@@ -474,7 +498,8 @@ class _Route:
                 if obstacle.service and entry.get("targetPort") == port:
                     return self._mismatch(cause, pod, ("ports", index, "targetPort"))
             return cause
-        name = max(holders, key=lambda one: bool(one.get("ports")))["name"]
+        holder = max(holders, key=lambda one: bool(one.get("ports")))
+        name = holder["name"]
         if obstacle.stop is Stop.HANGS:
             hang = behaviour(records, pod, name, "hang-seconds", at_s, FIX_PROGRAM)
             return self._link(f"{subject} hangs, and still gets calls", hang)
@@ -497,8 +522,20 @@ class _Route:
             f"{subject} got calls before it listened on port {port}", earlier or slow
         )
         path = (*container_path(pod, name), "readinessProbe")
-        has_probe = any("readinessProbe" in one for one in holders)
-        return cause if has_probe else by_field(records, cause, pod, path, at_s, "add one")
+        # A probe helps if another pod serves meanwhile, or would not have been deleted yet.
+        created_ns = life.changes[0].at_ns
+        has_relief = any(
+            is_ready(other.last) if other.mark is None else other.mark.at_ns > created_ns
+            for other in lives_in(records, namespace_of(pod), at_s)
+            if selects(self._stored, other.last) and uid_of(other.last) != uid_of(pod)
+        )
+        if not has_relief and not attempt:  # what has made it necessary to start a pod
+            workload = workload_of(records, pod, at_s)
+            lack = Shortage(records, workload, records.seconds(created_ns), is_outage=True)
+            self.further = lack.explanation()
+        if "readinessProbe" in holder or not has_relief:
+            return cause
+        return by_field(records, cause, pod, path, at_s, "add one")
 
     def _mismatch(self, cause: Cause, pod: Object, path: Keys) -> Cause:
         """Return that the ports of a Service and a pod differ, with the side that a step changed."""
@@ -532,17 +569,18 @@ class _Route:
             and not is_being_deleted(life.last)
             and lost_node(records, host, self._at_s)
         ):
-            self.further_blockers.append(not_replaced(records, life, self._at_s))
+            self.further = Explanation(blockers=(not_replaced(records, life, self._at_s),))
         if not host:
             return self._link(f"the call did not leave {node}{'' if cause else _UNKNOWN}", cause)
         return self._link(f"{target} did not answer{'' if cause else _UNKNOWN}", cause)
 
     def _delay(self, pod_uid: str, host: str) -> Cause | None:
         """Return the fault that has lost or delayed packets on a hop of the call, if one has."""
-        records, obstacle = self._records, self._obstacle
-        client, hops = (obstacle.node, obstacle.client_uid), (host, self._attempt.dns_host)
+        records, obstacle, span = self._records, self._obstacle, self._span
+        client, dns_host = LinkEnd(obstacle.node, obstacle.client_uid), self._attempt.dns_host
         return (
-            pod_network_trouble(records, pod_uid, lambda *end: end[0] == client[0], *self._span)
-            or slow_link(records, obstacle.node, [host], *self._span)
-            or slow_link(records, self._node, filter(None, (obstacle.node, *hops)), *self._span)
+            pod_network_trouble(records, client, lambda end: end == (host, pod_uid), *span)
+            or slow_link(records, obstacle.node, [host], *span)
+            or slow_link(records, self._node, filter(None, (obstacle.node, dns_host)), *span)
+            or pod_network_trouble(records, client, lambda end: end.host == dns_host, *span)
         )

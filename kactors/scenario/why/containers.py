@@ -13,6 +13,7 @@ from kactors.scenario.why.nodes import host_down, pod_network_trouble
 from kactors.scenario.why.objects import write
 from kactors.scenario.why.records import RecordedEvent, Records, container_statuses
 from kactors.scenario.why.settings import behaviour, by_field, container_path
+from kactors.transport.streams.sim.pod_links import LinkEnd
 
 FIX_PROGRAM: Final = "fix the program that this behaviour stands for, or roll it back"
 """The advice for a behaviour annotation that makes a container fail."""
@@ -148,8 +149,8 @@ def probe_failure(records: Records, pod: Object, name: str, event: RecordedEvent
     if "errored" in message:
         cause, advice = None, "give it a port that the container declares"
     elif "timeout" in message.lower() or "timed out" in message:
-        span = at_s - 1, at_s
-        fault = pod_network_trouble(records, uid_of(pod), lambda *end: end == (node, ""), *span)
+        kubelet, span = LinkEnd(node), (at_s - 1, at_s)
+        fault = pod_network_trouble(records, kubelet, lambda end: end.pod_uid == uid_of(pod), *span)
         cause = fault or own("hang-seconds", FIX_PROGRAM)
     elif "connection refused" in message:
         cause = own("up-seconds", FIX_PROGRAM if _never(pod, "up-seconds") else "")

@@ -5,13 +5,13 @@ from math import inf
 from typing import Final
 
 from kactors import classes
-from kactors.api.meta import get_condition, name_of, namespace_of, uid_of
+from kactors.api.meta import get_condition, is_true, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.scenario.places import Keys
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.explanation import Cause
 from kactors.scenario.why.nodes import evicting_taint, full_disk, host_down
-from kactors.scenario.why.objects import absence, author_text, deletion, marks, write
+from kactors.scenario.why.objects import absence, author_text, deletion, marks
 from kactors.scenario.why.records import RecordedEvent, Records
 from kactors.scenario.why.settings import behaviour, by_field
 
@@ -71,7 +71,21 @@ class PodLife:
         )
         if (first := next(failed, None)) is None:
             return False
-        return bool(status.get("reason")) or self.mark is None or first.at_ns < self.mark.at_ns
+        if self.mark is None or status.get("reason"):
+            return True
+        return first.at_ns < self.mark.at_ns and not disruption_of(self.last)
+
+    @property
+    def last_ready_ns(self) -> int:
+        """The beginning of the latest period of readiness that has ended; 0 if none has."""
+        since_ns = ended_ns = 0
+        for change in self.changes:
+            was, now = (is_true(pod or {}, "Ready") for pod in (change.before, change.after))
+            if now and not was:
+                since_ns = change.at_ns
+            elif was and not now:
+                ended_ns = since_ns
+        return ended_ns
 
     def events(self, records: Records) -> list[RecordedEvent]:
         """Return the Events of the pod's name since it was created."""
@@ -139,9 +153,6 @@ def _preemptor(records: Records, life: PodLife, at_s: float) -> Cause | None:
                 f"{name_of(life.last)}, which has priority {low}"
             )
             cause = Cause(at_s, text, "event Preempted")
-            if not other["metadata"].get("ownerReferences"):
-                created = write(records, life_of(records, other).changes[0])
-                cause = Cause(at_s, text, cause.source, created if created.origin else None)
             advice = f"do not let it take the resources of pods with priority {low}"
             return by_field(records, cause, other, ("spec", "priorityClassName"), at_s, advice)
     return None

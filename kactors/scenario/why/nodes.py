@@ -1,6 +1,7 @@
 """Explains hosts that do not answer, and tainted and unready nodes."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from math import inf
 from typing import Final
 
@@ -11,6 +12,7 @@ from kactors.plain_text import listed
 from kactors.scenario.why.explanation import Cause
 from kactors.scenario.why.objects import author_text
 from kactors.scenario.why.records import FaultPeriod, Records
+from kactors.transport.streams.sim.pod_links import LinkEnd
 
 #: The components of the masters without which no other one works.
 _STORAGE: Final = ("etcd", "kube-apiserver")
@@ -76,11 +78,17 @@ def actor_down(
     records: Records, host: str, actors: Sequence[str], begin_s: float, end_s: float
 ) -> Cause | None:
     """Return the fault that has stopped one of a host's components in a time span."""
-    for actor in actors:
-        text = f"{actor} on {host} was stopped"
-        if cause := effect_of(records, (begin_s, end_s), lambda f: f.stops(host, [actor]), text):  # noqa: B023
-            return cause
-    return None
+    span = begin_s, end_s
+    stops = (
+        effect_of(
+            records,
+            span,
+            partial(FaultPeriod.stops, address=f"{host}/{actor}"),
+            f"{actor} on {host} was stopped",
+        )
+        for actor in actors
+    )
+    return next(filter(None, stops), None)
 
 
 def cut(records: Records, host: str, other: str, begin_s: float, end_s: float) -> Cause | None:
@@ -93,11 +101,16 @@ def slow_link(
     records: Records, host: str, others: Iterable[str], begin_s: float, end_s: float
 ) -> Cause | None:
     """Return the fault that has lost or delayed packets between a host and one of some others."""
-    for other in others:
-        text = f"packets between {host} and {other} were lost or delayed"
-        if cause := effect_of(records, (begin_s, end_s), lambda f: f.slows(host, [other]), text):  # noqa: B023
-            return cause
-    return None
+    delays = (
+        effect_of(
+            records,
+            (begin_s, end_s),
+            partial(FaultPeriod.slows, host=host, others=[other]),
+            f"packets between {host} and {other} were lost or delayed",
+        )
+        for other in others
+    )
+    return next(filter(None, delays), None)
 
 
 def way_trouble(
@@ -108,18 +121,14 @@ def way_trouble(
 
 
 def pod_network_trouble(
-    records: Records, pod_uid: str, peer: Callable[[str, str], bool], begin_s: float, end_s: float
+    records: Records, end: LinkEnd, is_peer: Callable[[LinkEnd], bool], begin_s: float, end_s: float
 ) -> Cause | None:
-    """Return the fault that packets from or to a pod have met in a time span.
-
-    Args:
-        peer: returns whether the other end counts, given its host and the uid of its pod.
-    """
+    """Return the fault that packets between a pod or a node and some peers have met in a span."""
     owners = {
         owner
         for ends, met in records.pod_faults.items()
         for own, other in (ends, ends[::-1])
-        if own.pod_uid == pod_uid and peer(*other)
+        if own == end and is_peer(other)
         for owner in met
     }
     text = "packets were lost or delayed in a pod's network"

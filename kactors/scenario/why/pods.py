@@ -16,15 +16,15 @@ from kactors.scenario.runner.logs import LogTail
 from kactors.scenario.why.containers import restarts
 from kactors.scenario.why.explanation import Cause, Explanation
 from kactors.scenario.why.lives import PodLife, disruption_of, lives_in, lives_of
-from kactors.scenario.why.nodes import lost_node
+from kactors.scenario.why.nodes import lost_node, master_troubles
 from kactors.scenario.why.objects import at_text, key_of, selects, workload_of
 from kactors.scenario.why.records import Records, container_statuses
 from kactors.scenario.why.refusals import not_created
 from kactors.scenario.why.unready import states_of
 from kactors.scenario.why.workloads import (
-    NODE_REMEDY,
     Shortage,
     loss_of,
+    node_remedy,
     not_replaced,
     refused_write,
     workloads_of,
@@ -181,10 +181,8 @@ def explain_step(records: Records, summary: str, at_s: float) -> Explanation:
                 parts.append(
                     Shortage(records, workload_of(records, life.last, at_s), at_s).explanation()
                 )
-    whole = Explanation.merged(parts)
-    return attrs.evolve(
-        whole, triggers=(*filter(None, [records.beginning_of(step)]), *whole.triggers)
-    )
+    blockers = Explanation.merged(parts).blockers or master_troubles(records, at_s, at_s)
+    return Explanation.of(filter(None, [records.beginning_of(step)]), blockers)
 
 
 def concerns(records: Records, explanation: Explanation, name: str) -> bool:
@@ -249,13 +247,13 @@ def _last_fate(records: Records, life: PodLife) -> PodFate:
     if life.has_failed or life.mark is not None:
         loss = loss_of(records, life, now_s)
         if life.mark is None or life.has_failed:
-            text = f"{subject} failed" + (f": {loss.text}" if loss else "")
+            text = f"{subject} failed" + f": {loss.text if loss else 'its status gives no reason'}"
             return PodFate(life.called, text, Explanation.of(filter(None, [loss])))
         assert loss is not None, "a deletion is a loss"
         verb = _VERBS.get(disruption_of(life.mark.after or life.mark.before or {}), "deleted")
         text = f"{subject} was {verb} {at_text(records.seconds(life.mark.at_ns))}{_because(loss)}"
         stays = [not_replaced(records, life, now_s)] if lost else []
-        advice = NODE_REMEDY.format(node=life.node) if lost else ""
+        advice = node_remedy(records, life.node, now_s) if lost else ""
         return PodFate(life.called, text, Explanation.of([loss], stays), advice=advice)
     if field(pod, "status", "phase") == "Succeeded":
         why = next((e.message for e in life.events(records) if e.reason == "Evicted"), "")

@@ -154,9 +154,9 @@ class FaultPeriod:
         """The fault without its times, such as ``Crash('n1')``."""
         return fault_text(self.fault)
 
-    def stops(self, host: str, actors: Iterable[str]) -> bool:
-        """Return whether the fault is one of a host's actors with these names."""
-        return getattr(self.fault, "address", "") in [f"{host}/{actor}" for actor in actors]
+    def stops(self, address: str) -> bool:
+        """Return whether the fault is one of the actor at an address."""
+        return getattr(self.fault, "address", "") == address
 
     def parts(self, host: str, others: Iterable[str]) -> bool:
         """Return whether the fault disconnects a host from some of the others."""
@@ -202,6 +202,7 @@ def _state(resource: str, obj: Object) -> object:
             field(obj, "spec", "nodeName"),
             is_being_deleted(obj),
             labels_of(obj),
+            [container.get("image") for container in field(obj, "spec", "containers", default=())],
             [status.get("phase"), status.get("reason")],
             [
                 [condition.get(key) for key in ("type", "status", "reason", "message")]
@@ -295,9 +296,10 @@ class Records:
             actor.on_unschedulable.append(self._record_rejections)
 
     def requested(self, origin: Any, request: ApiRequest) -> None:
-        """Record that a write comes from a step, or from the fault with an owner."""
-        key = (request.resource, request.namespace, request.name)
-        self._requests[key, request.verb, request.body] = origin
+        """Record that a request comes from a step, or from the fault with an owner."""
+        if request.verb in _WRITES:
+            key = (request.resource, request.namespace, request.name)
+            self._requests[key, request.verb, request.body] = origin
         if not (isinstance(origin, str) or any(origin is step for step, _ in self._steps)):
             self._steps.append((origin, self._now_ns()))
 
@@ -353,7 +355,8 @@ class Records:
 
     def _record_answer_to_step(self, step: Any, key: Key, response: ApiResponse) -> None:
         self.refusals.pop(key, None)
-        if response.code >= 400 and not isinstance(step, str):
+        # A step goes on after these: it creates what it has not found, or reads the object again.
+        if response.code >= 400 and response.code not in {404, 409} and not isinstance(step, str):
             status = decode(response.body)
             causes = [cause.get("message") for cause in field(status, "details", "causes") or ()]
             message = status.get("message", "")
@@ -491,7 +494,7 @@ class Records:
         return None if noted is None else (self.seconds(noted[1]), self.beginning_of(noted[0]))
 
     def step(self, summary: str) -> Any:
-        """Return the latest step with a summary that has written something; None without one."""
+        """Return the latest step with a summary that has begun; None without one."""
         return next((step for step, _ in reversed(self._steps) if step.summary == summary), None)
 
     def beginning(self, period: FaultPeriod) -> Cause:
@@ -500,7 +503,9 @@ class Records:
         if definition is None:
             return Cause(period.begin_s, f"{text} began", "fault")
         written = definition.part.hosts() if isinstance(definition.part, Fault) else ()
-        if zones := [name for name in written if name not in period.fault.hosts() and name[0] != "@"]:
+        if zones := [
+            name for name in written if name not in period.fault.hosts() and name[0] != "@"
+        ]:
             text += f" for {listed(zones)}"
         return Cause(period.begin_s, f"{text} began", "fault", None, *definition.position())
 

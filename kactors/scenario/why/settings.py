@@ -39,7 +39,8 @@ def by_field(
     position = _position(records, step, obj, path)
     edits = (Edit(advice, of_object(obj), path_text(path), *position),) if advice else ()
     if change is not None and step is not None:
-        cause = attrs.evolve(cause, cause=cause.cause or write(records, change))
+        written = write(records, change) if change.before else records.beginning_of(step)
+        cause = attrs.evolve(cause, cause=cause.cause or written)
     if cause.file is None:
         cause = attrs.evolve(cause, file=position.file, line=position.line)
     return attrs.evolve(cause, edits=(*cause.edits, *edits))
@@ -48,9 +49,10 @@ def by_field(
 def _last_write(records: Records, obj: Object, path: Keys, at_s: float) -> Change | None:
     """Return the change that has given a field its value, or else the object's creation."""
     for change in records.past(*key_of(obj), at_s):
-        if change.after is not None and uid_of(change.after) == uid_of(obj):
-            if change.before is None or _value(change.before, path) != _value(change.after, path):
-                return change
+        if change.after is None or uid_of(change.after) != uid_of(obj):
+            continue
+        if change.before is None or _value(change.before, path) != _value(change.after, path):
+            return change
     return None
 
 
@@ -68,9 +70,9 @@ def _position(records: Records, step: Any, obj: Object, path: Keys) -> Position:
     manifests = records.manifests if step is None else getattr(step, "manifests", ())
     for manifest in reversed(manifests):
         is_named = (kind_of(manifest), name_of(manifest)) == (kind_of(obj), name_of(obj))
-        if is_named and namespace_of(manifest) in {"", namespace_of(obj)}:
-            if (definition := records.places.find(manifest)) is not None:
-                return definition.position(path)
+        is_same = is_named and namespace_of(manifest) in {"", namespace_of(obj)}
+        if is_same and (definition := records.places.find(manifest)) is not None:
+            return definition.position(path)
     return Position() if step is None else records.places.position(step, path)
 
 

@@ -28,7 +28,7 @@ from kactors.scenario.why.containers import (
     termination,
 )
 from kactors.scenario.why.explanation import Cause
-from kactors.scenario.why.lives import kubelet_end, life_of
+from kactors.scenario.why.lives import kubelet_end, life_of, pod_deletion
 from kactors.scenario.why.nodes import (
     control_plane_outage,
     effect_of,
@@ -154,7 +154,7 @@ def _instead_of(end: Cause, text: str) -> Cause:
 
 
 def _failed_probe(records: Records, pod: Object, event: RecordedEvent) -> Cause:
-    """Return a failed probe, or the kills by another probe that keep the container from starting."""
+    """Return a failed probe, with the end of the container if that is starting again."""
     probe = f"{event.message.split()[0].lower()}Probe"
     probed = [container["name"] for container in all_containers(pod) if probe in container]
     unready = [
@@ -292,7 +292,8 @@ def _slow_end(records: Records, pod: Object, state: Cause, at_s: float) -> Cause
             return by_field(
                 records, Cause(None, text, state.source, cause), pod, path, at_s, advice
             )
-    return state
+    life = life_of(records, pod)
+    return attrs.evolve(state, cause=life.mark and pod_deletion(records, life, life.mark))
 
 
 def _reason_in_status(records: Records, pod: Object, at_s: float) -> Cause:

@@ -1,4 +1,4 @@
-"""Explains a workload that lacks pods: what it has lost since it was whole, and what holds it up."""
+"""Explains a workload that lacks pods: what it has lost, and what keeps it from recovering."""
 
 from collections.abc import Iterable, Iterator
 from functools import cached_property
@@ -21,6 +21,7 @@ from kactors.api.placement import RequiredNodeAffinity, find_untolerated
 from kactors.api.pods import is_terminal
 from kactors.controllers.pod_garbage_collector import OUT_OF_SERVICE
 from kactors.controllers.taint_eviction import no_execute_taints, tolerated_for
+from kactors.plain_text import counted
 from kactors.scenario.places import Keys
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.containers import container_end, ended_attempt, last_end
@@ -28,6 +29,7 @@ from kactors.scenario.why.explanation import Cause, Explanation
 from kactors.scenario.why.lives import PodLife, kubelet_end, lives_in, pod_deletion
 from kactors.scenario.why.nodes import (
     control_plane_outage,
+    host_down,
     lost_node,
     master_troubles,
     not_ready,
@@ -57,11 +59,6 @@ _JOB_LIMITS: Final = {
     "DeadlineExceeded": "activeDeadlineSeconds",
     "PodFailurePolicy": "podFailurePolicy",
 }
-NODE_REMEDY: Final = (
-    "start node {node} again; if it is permanently lost, delete its Node, or give it the taint "
-    f"{OUT_OF_SERVICE}:NoExecute"
-)
-"""The advice for a pod that cannot end because its node is lost."""
 
 
 def is_ready(pod: Object) -> bool:
@@ -110,7 +107,8 @@ def loss_of(records: Records, life: PodLife, at_s: float) -> Cause | None:
         for status in container_statuses(pod)
         if last_end(status) and (not status.get("ready") or status.get("restartCount"))
     ]
-    return max(ends, key=lambda end: end.at_s or 0.0, default=None)
+    recent = (end for end in ends if (end.at_s or 0.0) >= records.seconds(life.last_ready_ns))
+    return max(recent, key=lambda end: end.at_s or 0.0, default=None)
 
 
 class Shortage:
@@ -249,8 +247,11 @@ class Shortage:
     # -- blockers ----------------------------------------------------------------------------
 
     def _is_stranded(self, life: PodLife) -> bool:
-        is_active = life.exists and life.node and not is_terminal(life.last)
-        return bool(is_active and lost_node(self._records, life.node, self._at_s))
+        if not life.exists or not life.node or is_terminal(life.last):
+            return False
+        if is_ready(life.last):  # it serves on while its node is only silent
+            return host_down(self._records, life.node, self._at_s, self._at_s) is not None
+        return lost_node(self._records, life.node, self._at_s) is not None
 
     def _blockers_of(self, life: PodLife) -> list[Cause]:
         """Return why a pod is not ready, or does not make way for another one."""
@@ -278,43 +279,42 @@ class Shortage:
     def _own_blockers(self) -> Iterator[Cause]:
         """Yield what keeps the workload's controller from creating or replacing pods."""
         records, at_s, spec = self._records, self._at_s, self._workload.get("spec") or {}
-        if self._kind == "Pod":
-            if not any(life.exists and not is_terminal(life.last) for life in self.lives):
-                yield Cause(None, f"{self._name} has no controller that replaces it", "etcd")
-            return
+        has_pods = any(life.exists and not is_terminal(life.last) for life in self.lives)
         if cause := not_created(records, self._key[1], self._key[2], at_s):
             yield cause
-        replicas = spec.get("replicas", inf)
-        if replicas < (self._wanted or 1):
-            if autoscaler := autoscaler_of(records, self._workload, at_s):
-                limit = (
-                    "maxReplicas"
-                    if replicas >= autoscaler["spec"]["maxReplicas"]
-                    else "minReplicas"
-                )
-                cause = Cause(None, f"{of_object(autoscaler)} keeps {replicas} replicas", "field")
-                yield by_field(records, cause, autoscaler, ("spec", limit), at_s, "raise it")
-            else:
-                yield self._setting(f"has {replicas} replicas", ["replicas"], "raise it")
+        if spec.get("replicas", inf) < (self._wanted or 1):
+            yield self._too_few_replicas(spec["replicas"])
         if spec.get("suspend"):
-            yield self._setting("is suspended", ["suspend"], "remove it")
-        if self._rollout is not None:
-            if spec.get("paused"):
-                yield self._setting("is paused", ["paused"], "remove it")
-            update = spec.get("updateStrategy") or {}
-            if update.get("type") == "OnDelete" or field(update, "rollingUpdate", "partition"):
-                advice = "use RollingUpdate without a partition"
-                yield self._setting("keeps old pods in a rollout", ["updateStrategy"], advice)
-        for event in records.events("Job", *self._key[1:]) if self._kind == "Job" else ():
-            if event.reason in _JOB_LIMITS and event.at_s <= at_s:
-                path = [_JOB_LIMITS[event.reason]]
-                yield self._setting(f"has given up: {event.message}", path, "allow for more")
-        if self._kind == "DaemonSet" and not any(life.exists for life in self.lives):
-            pod = field(spec, "template")
-            if not other_nodes(records, pod, (), at_s):
-                is_chosen = pod["spec"].keys() & {"nodeSelector", "affinity"}
-                path = ["template", *(node_choice(pod) if is_chosen else ("spec", "tolerations"))]
-                yield self._setting("fits no node", path, "let it select or tolerate one")
+            yield self._setting("is suspended", ("suspend",), "remove it")
+        if self._rollout is not None and spec.get("paused"):
+            yield self._setting("is paused", ("paused",), "remove it")
+        update = spec.get("updateStrategy") or {}
+        is_partial = update.get("type") == "OnDelete" or field(update, "rollingUpdate", "partition")
+        if self._rollout is not None and is_partial:
+            advice = "use RollingUpdate without a partition"
+            yield self._setting("keeps old pods in a rollout", ("updateStrategy",), advice)
+        if self._kind == "Job":
+            for event in records.events("Job", self._key[1], self._key[2]):
+                if event.reason in _JOB_LIMITS and event.at_s <= at_s:
+                    path = (_JOB_LIMITS[event.reason],)
+                    yield self._setting(f"has given up: {event.message}", path, "allow for more")
+        elif self._kind == "Pod" and not has_pods:
+            yield Cause(None, f"{self._name} has no controller that replaces it", "etcd")
+        elif self._kind == "DaemonSet" and not other_nodes(records, spec["template"], (), at_s):
+            is_chosen = spec["template"]["spec"].keys() & {"nodeSelector", "affinity"}
+            choice = node_choice(spec["template"]) if is_chosen else ("spec", "tolerations")
+            if not has_pods:
+                yield self._setting("fits no node", ("template", *choice), "let it fit one")
+
+    def _too_few_replicas(self, replicas: int) -> Cause:
+        autoscaler = autoscaler_of(self._records, self._workload, self._at_s)
+        if autoscaler is None or not replicas:  # which switches an autoscaler off
+            return self._setting(f"has {counted(replicas, 'replica')}", ("replicas",), "raise it")
+        limit = "maxReplicas" if replicas >= autoscaler["spec"]["maxReplicas"] else "minReplicas"
+        cause = Cause(
+            None, f"{of_object(autoscaler)} keeps {counted(replicas, 'replica')}", "field"
+        )
+        return by_field(self._records, cause, autoscaler, ("spec", limit), self._at_s, "raise it")
 
     def _lack_of_spares(self, stranded: list[PodLife], *, advise: bool) -> Iterator[Cause]:
         """Yield why no other pod has taken over the calls."""
@@ -326,7 +326,7 @@ class Shortage:
             if is_all or field(spec, "strategy", "type") == "Recreate":
                 advice = "use RollingUpdate with maxUnavailable: 0" if advise else ""
                 yield self._setting(
-                    "stops all its pods before it starts a new one", ["strategy"], advice
+                    "stops all its pods before it starts a new one", ("strategy",), advice
                 )
                 return
         if not self.lives or not replicas:
@@ -336,9 +336,9 @@ class Shortage:
             return  # `not_replaced` says so
         shares_volume = self._kind != "StatefulSet" and any(claims_of(pod))
         if replicas == 1 and advise and not shares_volume:
-            yield self._setting("has only one replica", ["replicas"], "run two on different nodes")
+            yield self._setting("has only one replica", ("replicas",), "run two on different nodes")
         elif len(stranded) >= replicas > 1 and len(set(nodes)) == 1:
-            path = ["template", "spec", "topologySpreadConstraints"]
+            path = ("template", "spec", "topologySpreadConstraints")
             advice = "spread them over nodes" if advise else ""
             yield self._setting(f"has all its pods on node {nodes[0]}", path, advice)
 
@@ -360,8 +360,10 @@ def not_replaced(records: Records, life: PodLife, at_s: float) -> Cause:
     pod, node, subject = life.last, life.node, f"pod {life.called}"
     lost, workload = lost_node(records, node, at_s), workload_of(records, life.last, at_s)
     if is_being_deleted(pod):
-        text = f"{subject} stays until its kubelet has confirmed its end: {NODE_REMEDY}"
-        return Cause(None, text.format(node=node), "etcd", lost)
+        text = f"{subject} stays until the pod garbage collector finds its node NotReady or gone"
+        if remedy := node_remedy(records, node, at_s):
+            text = f"{subject} stays until its kubelet has confirmed its end: {remedy}"
+        return Cause(None, text, "etcd", lost)
     if not_ready(records, node, at_s) is None:
         text = f"{subject} stays on {node}, whose loss Kubernetes has not noticed yet"
         return Cause(None, text, "etcd", control_plane_outage(records, at_s, _CONTROLLERS) or lost)
@@ -380,6 +382,17 @@ def not_replaced(records: Records, life: PodLife, at_s: float) -> Cause:
     helps = kind_of(workload) != "StatefulSet" and not any(claims_of(pod))
     advice = "give node.kubernetes.io/unreachable fewer tolerationSeconds" if helps else ""
     return by_field(records, cause, pod, ("spec", "tolerations"), at_s, advice)
+
+
+def node_remedy(records: Records, node: str, at_s: float) -> str:
+    """Return how to let the pods of a lost node end; empty if that has been done."""
+    stored = records.state("nodes", "", node, at_s)
+    if not stored or OUT_OF_SERVICE in (taint["key"] for taint in taints_of(stored)):
+        return ""
+    return (
+        f"start node {node} again; if it is permanently lost, delete its Node, or give it the "
+        f"taint {OUT_OF_SERVICE}:NoExecute"
+    )
 
 
 def refused_write(records: Records, key: Key, at_s: float) -> Iterator[Cause]:

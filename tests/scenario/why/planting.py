@@ -17,7 +17,8 @@ from kactors.scenario import Always, Apply, Calls, FaultPlan, Scenario, Topology
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, prepare, resume
 from kactors.scenario.runner.run_environment import RunEnvironment
-from kactors.scenario.why.calls import call_problem
+from kactors.scenario.why.calls import call_cause
+from kactors.scenario.why.explanation import Explanation
 
 PLAIN = Topology.of(1, 2, dns_replicas=0, detail="fast")
 THREE_MASTERS = Topology.of(3, 1, dns_replicas=0)
@@ -74,17 +75,29 @@ def lost_calls(calls, *parts, during=(6, 9), on=WITH_DNS, **more):
     def question(run, _):
         (traffic,), zero_s = run.traffic.values(), run.records.seconds(0)
         lost = [call for call in traffic.failures if during[0] <= zero_s + call.began_s < during[1]]
-        return [call_problem(run.records, call) for call in lost]
+        return [text_of_call(run.records, call) for call in lost]
 
     if isinstance(calls, str):
         calls = Calls(calls, ["n2"], period_s=0.5)
     return asked(question, calls, *parts, on=on, **{"until": during[1] + 3, **more})
 
 
-def text_of(explanation):
-    """Return an explanation with its causes and its remedy, one on each line."""
-    remedy = [f"To do: {explanation.remedy}"] if explanation.remedy else []
-    return "\n".join((explanation.text, *(cause.text for cause in explanation.causes), *remedy))
+def text_of(fate):
+    """Return the fate of a pod with its causes and its changes, one on each line."""
+    advice = [f"To do: {fate.advice}"] if fate.advice and not fate.pod else []
+    return "\n".join(
+        (fate.text, *(cause.text for cause in fate.causes), *changes_in(fate.explanation), *advice)
+    )
+
+
+def changes_in(explanation):
+    return [f"Change {edit.field} of {edit.object}: {edit.text}" for edit in explanation.edits]
+
+
+def text_of_call(records, call):
+    """Return why a call was lost, and the changes that would help, one on each line."""
+    cause = call_cause(records, call)
+    return "\n".join((cause.sentence, *changes_in(Explanation(blockers=(cause,)))))
 
 
 class Clusters(ExitStack):
@@ -126,4 +139,9 @@ def _answers(run, plant):
         budget="beyond",
         chaos_s=plant.until_s + 1,
     )
+    if objects:  # which stand for the workload, and so are nothing that a step has done
+        note = run.admin.on_request
+        run.admin.on_request = lambda step, request: (
+            step is scenario.script[0] or note(step, request)
+        )
     return plant.question(run, resume(run, scenario, 0))

@@ -61,11 +61,12 @@ from kactors.scenario.report.answer import FindingGroup, answer_of
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.timeline import Overload
-from kactors.scenario.why.calls import api_problem, call_problem
+from kactors.scenario.why.calls import api_problem
 from kactors.scenario.why.connections import FailedConnection
 from kactors.scenario.why.nodes import lasting_pressure
 from kactors.scenario.why.records import Author
-from kactors.scenario.why.unready import not_created, problem_of
+from kactors.scenario.why.refusals import refusal_text
+from kactors.scenario.why.unready import problem_of
 from kactors.scenario.workload import autoscaler, pod_template
 from tests.scenario.why.planting import (
     CLOUD,
@@ -79,6 +80,7 @@ from tests.scenario.why.planting import (
     lost_calls,
     restart,
     text_of,
+    text_of_call,
 )
 
 pytestmark = pytest.mark.slow
@@ -246,7 +248,7 @@ def mentioned(text, *parts):
 def recorded(outcome, attempt, *parts, **fields):
     """Ask about a call that only rare timing or a real program would bring about."""
     call = Call(0, 1, "n2", "db", outcome, attempt=attempt, **fields)
-    return asked(lambda run, _: [call_problem(run.records, call)], *parts, until=1)
+    return asked(lambda run, _: [text_of_call(run.records, call)], *parts, until=1)
 
 
 DB = (database(), service("db"))
@@ -498,7 +500,7 @@ ENDS = {
     ),
     "namespace deleted for the second time": (
         asked(
-            lambda run, _: [*run.explain("shop/db")[-1].lines()][1:2],
+            lambda run, _: [*run.explain("shop/db")[-1].explanation.lines()][1:2],
             SHOP,
             NO_SHOP,
             Apply((SHOP, pod(namespace="shop")), at_s=15),
@@ -1049,12 +1051,12 @@ WAITS = {
         ),
     ),
     "another workload is not created": (
-        asked(lambda run, _: [not_created(run.records, "default", "web")], WITHOUT_ACCOUNT),
+        asked(lambda run, _: [refusal_text(run.records, "default", "web")], WITHOUT_ACCOUNT),
         "",
     ),
     "not created until it was scaled down": (
         asked(
-            lambda run, _: [not_created(run.records, "default", "web")],
+            lambda run, _: [refusal_text(run.records, "default", "web")],
             {
                 "apiVersion": "v1",
                 "kind": "ResourceQuota",
@@ -1068,7 +1070,7 @@ WAITS = {
     ),
     "not created until it was corrected": (
         asked(
-            lambda run, _: [not_created(run.records, "default", "web-api")],
+            lambda run, _: [refusal_text(run.records, "default", "web-api")],
             WITHOUT_ACCOUNT,
             Apply(
                 (
