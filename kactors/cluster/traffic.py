@@ -446,7 +446,7 @@ class TrafficClient(Actor):
         except ConnectionTimedOut:
             return CallOutcome.TIMED_OUT, None
         if target.host:
-            return await self._fetch(connection, target, dialer.attempt)
+            return await self._fetch(connection, target)
         astray = not kept and not self._traffic.behind(connection)
         if target.page and not astray:
             dialer.attempt.problem = await self._get(connection, target, ip)
@@ -508,7 +508,7 @@ class TrafficClient(Actor):
         return problem.removeprefix("HTTP probe failed with ")
 
     async def _fetch(
-        self, connection: Connection, target: TrafficTarget, attempt: Attempt
+        self, connection: Connection, target: TrafficTarget
     ) -> tuple[CallOutcome, Connection | None]:
         """Send a request to an Ingress controller; return the outcome and the connection."""
         program, seconds = connection.end.program, target.timeout_seconds
@@ -520,7 +520,6 @@ class TrafficClient(Actor):
         except RequestError:
             return CallOutcome.TIMED_OUT, None
         if (end := answer.end) is None:
-            attempt.obstacle = answer.obstacle
             return CallOutcome.REFUSED, None
         reached = Connection(answer.ip, answer.port, answer.service, end, meant_uid=end.meant_uid)
         return (

@@ -21,9 +21,8 @@ from kactors.client.rest import Client
 from kactors.node.dns.server import MountedToken
 from kactors.node.errors import ConnectionRefused, ConnectionTimedOut
 from kactors.node.network import Program, ProgramContext
-from kactors.node.proxy.dataplane import Attempt, Connected
+from kactors.node.proxy.dataplane import Connected
 from kactors.node.proxy.endpoint import Endpoint, endpoints_of, service_key_of
-from kactors.node.proxy.obstacle import Obstacle, Stop
 from kactors.runtime import sleep
 from kactors.transport.envelope import Address
 from kactors.wire import evolve, message
@@ -38,7 +37,6 @@ class Fetched:
         service: ``namespace/name`` of the Service.
         ip, port: of the endpoint.
         end: the container that has answered.
-        obstacle: why none has.
     """
 
     status: int
@@ -46,7 +44,6 @@ class Fetched:
     ip: str = ""
     port: int = 0
     end: Connected | None = None
-    obstacle: Obstacle | None = None
 
 
 @message("ingress.fetch")
@@ -214,30 +211,22 @@ class IngressController(Actor):
     async def fetch(self, asked: Fetch) -> Fetched:
         """Forward a request to its Service."""
         await self._informers.wait_for_cache_sync()
-        backend, node = find_backend(self._served(), asked.host, asked.path), self._context.node
-        request = asked.host, asked.path
+        backend = find_backend(self._served(), asked.host, asked.path)
         if backend is None:
-            return Fetched(404, obstacle=Obstacle(Stop.NO_INGRESS_RULE, node, request=request))
+            return Fetched(404)
         service = self._services.get(backend.service, backend.namespace)
         key, port = f"{backend.namespace}/{backend.service}", _port_of(service, backend)
-        if service is None or port is None:
-            obstacle = Obstacle(Stop.NO_BACKEND, node, service=key, request=request)
-            return Fetched(503, key, obstacle=obstacle)
-        if not (targets := await self._targets(service, port)):
-            return Fetched(503, key, obstacle=Obstacle(Stop.NO_ENDPOINT, node, service=key))
-        target, attempt = self._random.choice(targets), Attempt()
+        if service is None or port is None or not (targets := await self._targets(service, port)):
+            return Fetched(503, key)
+        target = self._random.choice(targets)
         try:
             connection = await self._context.network.connect(
-                target.ip,
-                target.port,
-                source_ip=self._context.ip,
-                seconds=0.8 * asked.seconds,
-                attempt=attempt,
+                target.ip, target.port, source_ip=self._context.ip, seconds=0.8 * asked.seconds
             )
         except ConnectionRefused:
-            return Fetched(503, key, obstacle=attempt.obstacle)
+            return Fetched(503, key)
         except ConnectionTimedOut:
-            return Fetched(504, key, obstacle=attempt.obstacle)
+            return Fetched(504, key)
         end = evolve(connection.end, meant_uid=target.pod_uid or connection.meant_uid)
         return Fetched(200, key, connection.ip, connection.port, end)
 

@@ -22,8 +22,6 @@ class Stop(Enum):
     NO_LISTENER = "no listener"
     HANGS = "hangs"
     DNS_NOT_SYNCED = "DNS not synced"
-    NO_INGRESS_RULE = "no Ingress rule"
-    NO_BACKEND = "no backend"
 
 
 @message("node.obstacle")
@@ -42,7 +40,6 @@ class Obstacle:
             ``namespace/name``.
         containers: the latest instance of each container of the pod that was reached: its name,
             the number of its earlier instances, and whether it was running.
-        request: the host and the path for which an Ingress controller has found no Service.
     """
 
     stop: Stop
@@ -56,4 +53,3 @@ class Obstacle:
     client_uid: str = ""
     policies: tuple[str, ...] = ()
     containers: tuple[tuple[str, int, bool], ...] = ()
-    request: tuple[str, str] = ("", "")

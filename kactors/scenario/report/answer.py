@@ -15,6 +15,7 @@ from kactors.plain_text import listed
 from kactors.scenario.runner.early_goals import SAME_TIME_S, has_seen
 from kactors.scenario.runner.outcome import Outcome, Violation
 from kactors.scenario.runner.timeline import FaultSpan, GoalOutcome, Sample, Timeline
+from kactors.scenario.why.records import without_times
 
 _NAMED_MAX: Final = 4
 _SENTENCE_MAX: Final = 200
@@ -40,7 +41,7 @@ def disturbances_of(timeline: Timeline) -> list[Disturbance]:
     """Return the faults and steps of a run in the order of time."""
     groups: dict[tuple[float, str], list[tuple[str, tuple[str, ...]]]] = {}
     for span in timeline.faults:
-        named = re.sub(r", (start|end|forever)=.*", ")", span.fault)
+        named = without_times(span.fault)
         groups.setdefault((span.begin_s, span.kind), []).append((named, _targets(span)))
     disturbances = [
         Disturbance(
@@ -164,9 +165,7 @@ def _cause_of(violation: Violation, disturbances: Sequence[Disturbance]) -> Dist
         return earlier[0] if len(earlier) == 1 else None
     origins = {origin.text for origin in violation.explanation.origins}
     named = [
-        one
-        for one in earlier
-        if any(f" {name} " in text for name in one.names for text in origins)
+        one for one in earlier if any(f" {name} " in text for name in one.names for text in origins)
     ]
     return named[-1] if named else None
 

@@ -651,10 +651,10 @@ class RunEnvironment:
         finding = Notice("not-settled", text, phase=phase, part=part, of=first.workload)
         now_s, objects = self.clock.now_s, filter(None, (one.obj for one in waiting[:5]))
         workloads = workloads_of(self.records, objects, now_s)
-        why = Explanation.merged(
+        cause = Explanation.merged(
             Shortage(self.records, one, now_s).explanation() for one in workloads
         )
-        self.object_to(Violation("liveness", signature, finding, now_s, explanation=why))
+        self.object_to(Violation("liveness", signature, finding, now_s, explanation=cause))
         if not self.accepts(self.violations[-1]):  # whose id has its Secrets masked
             return
         warning = Notice("check-incomplete", _NOT_SETTLED, check="settled-cluster")

@@ -37,7 +37,13 @@ from kactors.scenario.why.nodes import (
     slow_link,
     way_trouble,
 )
-from kactors.scenario.why.objects import WORKLOAD_KINDS, absence, of_object, selects, workload_of
+from kactors.scenario.why.objects import (
+    WORKLOAD_RESOURCES,
+    absence,
+    of_object,
+    selects,
+    workload_of,
+)
 from kactors.scenario.why.records import Records
 from kactors.scenario.why.settings import behaviour, by_field, container_path
 from kactors.scenario.why.unready import states_of
@@ -191,8 +197,8 @@ class _Route:
                     f"pod {pod} on {call.node} answered, which is not behind it"
                 )
             case CallOutcome.FAILED:
-                problem = self._attempt.problem
-                return self._link(f"pod {pod} on {call.node} did not serve the page: {problem}")
+                error = self._attempt.problem
+                return self._link(f"pod {pod} on {call.node} did not serve the page: {error}")
             case CallOutcome.SERVED:
                 slow = self._delay(call.pod_uid, call.node)
                 return self._link(
@@ -231,8 +237,6 @@ class _Route:
                 return self._link(
                     f"the DNS server on {obstacle.host} had not read the API yet", lag
                 )
-            case Stop.NO_INGRESS_RULE | Stop.NO_BACKEND:
-                return self._ingress_problem()
             case Stop.NO_LISTENER | Stop.HANGS if life is not None:
                 return self._no_listener(life)
             case Stop.NO_ANSWER:
@@ -305,8 +309,8 @@ class _Route:
         ]
         templates = [
             workload
-            for kind in WORKLOAD_KINDS
-            for workload in records.objects(f"{kind.lower()}s", self.service[0], at_s)
+            for resource in WORKLOAD_RESOURCES
+            for workload in records.objects(resource, self.service[0], at_s)
             if selects(service, field(workload, "spec", "template", default={}))
         ]
         workloads = workloads_of(records, (*had, *templates), at_s)
@@ -317,11 +321,8 @@ class _Route:
         for life in (life for shortage in shortages for life in shortage.lives):
             if life.exists and is_ready(life.last) and not selects(service, life.last):
                 cause = self._link(f"{text}: pod {life.called} lacks the labels that it selects")
-                path, advice = (
-                    ("metadata", "labels"),
-                    f"keep those that {of_object(service)} selects",
-                )
-                return by_field(records, cause, life.last, path, at_s, advice)
+                advice = f"keep those that {of_object(service)} selects"
+                return by_field(records, cause, life.last, ("metadata", "labels"), at_s, advice)
         explanation = Explanation.merged(shortage.explanation() for shortage in shortages)
         if not explanation:
             return self._link(f"{text}: it selects no pod {self._named_pod}".rstrip())
@@ -351,38 +352,8 @@ class _Route:
             return self._too_early(life, text, NOTICE_SECONDS)
         if life is not None and life.exists and life.mark is None:
             return self._link(text, states_of(records, life.last, self._at_s)[0])
-        cause = self._link(text, life and loss_of(records, life, self._at_s))
+        cause = self._link(text, loss_of(records, life, self._at_s) if life else None)
         return self._by_service(cause, (policy,), "use Cluster, or run a pod on each node")
-
-    def _ingress_problem(self) -> Cause:
-        """Return why an Ingress controller has found no Service for a request."""
-        from kactors.node.ingress.controller import find_backend  # few runs have one
-
-        records, at_s, (host, path) = self._records, self._at_s, self._obstacle.request
-        cause = self._link(f"no Ingress has a rule for {host}{path}")
-        for key in [*records.names("ingresses")]:
-            changes = [*records.past("ingresses", *key, at_s)]
-            ingress = records.state("ingresses", *key, at_s)
-            if ingress and find_backend([ingress], host, path):
-                if self._obstacle.stop is Stop.NO_INGRESS_RULE:
-                    cause = self._link(f"no controller serves the class of {of_object(ingress)}")
-                    advice = "name a class of the controller"
-                    return by_field(
-                        records, cause, ingress, ("spec", "ingressClassName"), at_s, advice
-                    )
-                gone = None if self._stored else absence(records, ("services", *self.service), at_s)
-                text = f"{of_object(ingress)} names a Service or a port that does not exist"
-                advice = "" if gone else "correct the backend"
-                return by_field(
-                    records, self._link(text, gone), ingress, ("spec", "rules"), at_s, advice
-                )
-            if any(
-                find_backend([change.before], host, path) for change in changes if change.before
-            ):
-                if not ingress:
-                    return attrs.evolve(cause, cause=absence(records, ("ingresses", *key), at_s))
-                return by_field(records, cause, ingress, ("spec", "rules"), at_s, "keep that rule")
-        return cause
 
     def _policy(self, life: PodLife | None) -> Cause:
         obstacle, records = self._obstacle, self._records
@@ -532,13 +503,15 @@ class _Route:
         if not has_relief and not attempt:  # what has made it necessary to start a pod
             workload = workload_of(records, pod, at_s)
             lack = Shortage(records, workload, records.seconds(created_ns), is_outage=True)
-            self.further = lack.explanation()
+            found = lack.explanation()
+            lasting = tuple(one for one in found.blockers if one.source == "field")
+            self.further = Explanation(found.triggers, lasting)
         if "readinessProbe" in holder or not has_relief:
             return cause
         return by_field(records, cause, pod, path, at_s, "add one")
 
     def _mismatch(self, cause: Cause, pod: Object, path: Keys) -> Cause:
-        """Return that the ports of a Service and a pod differ, with the side that a step changed."""
+        """Return that the ports of a Service and a pod differ, with the side changed last."""
         ports = ("spec", "containers", 0, "ports")
         of_pod = by_field(
             self._records, cause, pod, ports, self._at_s, "declare the Service's targetPort"
@@ -551,11 +524,7 @@ class _Route:
         """Return why the host to which a packet was sent has not answered in time."""
         records, node, host = self._records, self._obstacle.node, self._obstacle.host
         target = f"pod {life.called} on {host}" if life else host
-        if (
-            self._call.source == ADMIN_HOST
-            and node == ADMIN_HOST
-            and service_named(self._call.name)
-        ):
+        if node == ADMIN_HOST and service_named(self._call.name):
             target = f"{host}, to which the load balancer sent the call,"
         cause = (
             host_down(records, self._node, *self._span)

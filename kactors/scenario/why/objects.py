@@ -40,6 +40,7 @@ WORKLOAD_KINDS: Final = (
     "ReplicationController",
 )
 """The kinds of objects with a template of pods, the outer ones first."""
+WORKLOAD_RESOURCES: Final = tuple(f"{kind.lower()}s" for kind in WORKLOAD_KINDS)
 
 #: Chains of owners are short; a circle of owners must not lead anywhere.
 _DEPTH_MAX: Final = 8

@@ -5,6 +5,7 @@ log. Steps and faults announce their writes and kills, the scheduler its rejecti
 their Events, even if these never reach the API. If there is no record, the cause stays unexplained.
 """
 
+import re
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
@@ -61,7 +62,6 @@ _PLAIN_FILTERS: Final = frozenset(
 #: Kinds that say nothing of their own about a pod.
 _LEFT_OUT: Final = ("leases", "endpoints", "endpointslices", "controllerrevisions")
 _WRITES: Final = ("create", "update", "patch", "delete", "deletecollection")
-_TIMES: Final = ("start", "end", "forever")
 
 Key = tuple[str, str, str]
 """Plural name of the kind, namespace and name of an object."""
@@ -189,9 +189,12 @@ def _host_matches(host: str, hosts: object) -> bool:
 
 def fault_text(fault: Fault) -> str:
     """Return a fault as a call without its times, such as ``Cut('m1', 'n1')``."""
-    text = as_call(fault)
-    places = [at for name in _TIMES if (at := text.find(f", {name}=")) > 0]
-    return text[: min(places)] + ")" if places else text
+    return without_times(as_call(fault))
+
+
+def without_times(call: str) -> str:
+    """Return the text of a fault without its start and its end."""
+    return re.sub(r"(, |(?<=\())(start|end|forever)=.*", ")", call, count=1)
 
 
 def _state(resource: str, obj: Object) -> object:

@@ -47,7 +47,7 @@ _PREPARING: Final = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBo
 _STARTING: Final = (*_PREPARING, "Failed", "ErrImageNeverPull", "InspectFailed", "FailedSync")
 #: The reasons for which a container without a problem waits.
 _ORDINARY_WAITS: Final = frozenset({None, "PodInitializing", "ContainerCreating"})
-_REPEATED: Final = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName")
+_REPEATED: Final = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
 #: The messages about a missing ConfigMap or Secret, and about a missing key in one.
 _NO_OBJECT: Final = re.compile(r'(configmap|secret) "(.+?)" not found', re.IGNORECASE)
 _NO_KEY: Final = re.compile(r"find key (\S+) in \w+ \S+/(\S+)|(\S+) has no key (\S+)")
@@ -271,6 +271,7 @@ def _volume_fault(records: Records, pod: Object, kind: str, at_s: float) -> Caus
 
 def _slow_end(records: Records, pod: Object, state: Cause, at_s: float) -> Cause:
     """Return that a pod is being deleted, with what delays that."""
+    path: Keys
     if pod["metadata"].get("finalizers") and is_terminal(pod):
         path, advice = ("metadata", "finalizers"), "remove it, or run its controller"
         return by_field(records, state, pod, path, at_s, advice)
@@ -293,7 +294,7 @@ def _slow_end(records: Records, pod: Object, state: Cause, at_s: float) -> Cause
                 records, Cause(None, text, state.source, cause), pod, path, at_s, advice
             )
     life = life_of(records, pod)
-    return attrs.evolve(state, cause=life.mark and pod_deletion(records, life, life.mark))
+    return attrs.evolve(state, cause=pod_deletion(records, life, life.mark)) if life.mark else state
 
 
 def _reason_in_status(records: Records, pod: Object, at_s: float) -> Cause:

@@ -19,6 +19,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated
 from kactors.api.pods import is_terminal
+from kactors.cluster.pod_query import PodQuery
 from kactors.controllers.pod_garbage_collector import OUT_OF_SERVICE
 from kactors.controllers.taint_eviction import no_execute_taints, tolerated_for
 from kactors.plain_text import counted
@@ -36,7 +37,7 @@ from kactors.scenario.why.nodes import (
     taints_of,
 )
 from kactors.scenario.why.objects import (
-    WORKLOAD_KINDS,
+    WORKLOAD_RESOURCES,
     absence,
     autoscaler_of,
     key_of,
@@ -77,7 +78,7 @@ def explain_workload(
     namespace: str,
     name: str,
     at_s: float,
-    resources: Iterable[str] = tuple(f"{kind.lower()}s" for kind in WORKLOAD_KINDS),
+    resources: Iterable[str] = WORKLOAD_RESOURCES,
     wanted: int | None = None,
 ) -> Explanation:
     """Explain the first workload with a name among some resources; see `Shortage`."""
@@ -203,13 +204,26 @@ class Shortage:
             text = f"the controllers do not act on {self._name}"
             troubles = master_troubles(records, at_s, at_s, _CONTROLLERS)
             blockers = [Cause(None, text, "etcd", trouble) for trouble in troubles]
-        # A further pod would only hide what has a remedy of its own.
-        is_only_waiting = not any(
-            link.edits and link.source != "toleration" for cause in blockers for link in cause.chain
-        )
+        triggers = self._triggers(stranded)
         if self._is_outage:
-            blockers += self._lack_of_spares(stranded, advise=is_only_waiting)
-        return Explanation.of(self._triggers(stranded), blockers)
+            blockers += self._lack_of_spares(
+                stranded, advise=self._would_spare_help(triggers, blockers)
+            )
+        return Explanation.of(triggers, blockers)
+
+    def _would_spare_help(self, triggers: list[Cause], blockers: list[Cause]) -> bool:
+        """Return whether the pods only need time, after a loss that would have spared another."""
+        origins = Explanation(tuple(triggers)).origins
+        for blocker in blockers:
+            has_remedy = any(link.edits and link.source != "toleration" for link in blocker.chain)
+            if has_remedy or blocker.origin not in (None, *origins):
+                return False
+        for period in self._records.faults():
+            if hasattr(period.fault, "pods") and self._records.beginning(period) in origins:
+                query = PodQuery.parse(period.fault.pods)
+                if not (query.names or query.nodes or query.count or query.percent):
+                    return False  # it strikes all pods of the workload
+        return True
 
     # -- triggers ----------------------------------------------------------------------------
 
@@ -332,8 +346,8 @@ class Shortage:
         if not self.lives or not replicas:
             return
         pod, nodes = self.lives[-1].last, [life.node for life in stranded]
-        if stranded and not other_nodes(records, pod, nodes, self._at_s):
-            return  # `not_replaced` says so
+        if not other_nodes(records, pod, nodes or [self.lives[-1].node], self._at_s):
+            return  # so a further pod would share its fate
         shares_volume = self._kind != "StatefulSet" and any(claims_of(pod))
         if replicas == 1 and advise and not shares_volume:
             yield self._setting("has only one replica", ("replicas",), "run two on different nodes")
@@ -401,4 +415,9 @@ def refused_write(records: Records, key: Key, at_s: float) -> Iterator[Cause]:
     if refused is not None and (refused_s := records.seconds(refused.at_ns)) <= at_s:
         text = f"the step {refused.step.summary} is refused: {refused.message}"
         obj = {"metadata": {"namespace": key[1]}}
-        yield refusal(records, Cause(None, text, "audit"), obj, refused_s)
+        cause = refusal(records, Cause(None, text, "audit"), obj, refused_s)
+        yield (
+            cause
+            if cause.edits
+            else attrs.evolve(cause, cause=control_plane_outage(records, refused_s))
+        )

@@ -4,6 +4,7 @@ The objects of a run are created at time 0, and its cause strikes at 5 s. All ru
 are forks of one started cluster.
 """
 
+import re
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
@@ -88,6 +89,18 @@ def text_of(fate):
     return "\n".join(
         (fate.text, *(cause.text for cause in fate.causes), *changes_in(fate.explanation), *advice)
     )
+
+
+def lines_of(explanation):
+    """Return the rows of an explanation, without their times."""
+    parts = explanation.parts().items()
+    return "\n".join(f"{heading}: {row.text}" for heading, rows in parts for row in rows)
+
+
+def matches(answer, lines):
+    """Return whether an answer has some lines, with ``*`` for a word and ``...`` for any text."""
+    pattern = re.escape("\n".join(lines)).replace(r"\.\.\.", ".*").replace(r"\*", r"\S*")
+    return re.fullmatch(pattern, answer) is not None
 
 
 def changes_in(explanation):

@@ -78,6 +78,7 @@ from tests.scenario.why.planting import (
     deletions,
     fate,
     lost_calls,
+    matches,
     restart,
     text_of,
     text_of_call,
@@ -1687,12 +1688,11 @@ def clusters():
 @pytest.mark.parametrize("cause", CAUSES)
 def test_an_explanation_names_the_planted_cause_and_no_other(clusters, cause):
     plant, *lines = CAUSES[cause]
-    pattern = re.escape("\n".join(lines)).replace(r"\.\.\.", ".*").replace(r"\*", r"\S*")
 
     answers = clusters.answers(plant)
 
     assert answers, "the cause had no effect"
-    assert {answer for answer in answers if not re.fullmatch(pattern, answer)} == set()
+    assert {answer for answer in answers if not matches(answer, lines)} == set()
 
 
 #: Texts of the source that name no cause.
