@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from typing import Final, Self
 
-from kactors.runtime.disk import Disk, File
+from kactors.runtime.disk import SECTOR_BYTES, Disk, File
 from kactors.runtime.synchronization import Event
 from kactors.storage.errors import join
 from kactors.storage.recovery import FoundLog
@@ -145,6 +145,7 @@ class LogEnd:
         self._ahead_bytes = ahead_bytes
         self._records_end = records_end
         self._proven_end = proven_end  # frames on the disk prove that all before it is durable
+        self._needs_proof = False  # rot in the frames since the last sync could look like a tear
         self._carried = {record.type: record for record in segments[-1].carried}
         # The log repeats these records itself. Metadata passed by the caller could be outdated in a
         # segment that begins right after a restart.
@@ -200,10 +201,14 @@ class LogEnd:
         file = await disk.open(join(directory, log.segments[-1].name))
         try:
             await _mend_tail(file, log)
+            proven_end, framer.durable = framer.durable, framer.end
+            if _may_look_torn(proven_end, log.tail_data[proven_end : tail.records_end]):
+                proven_end = framer.end
+                await file.write(framer.end, framer.frame([Record(MARK, b"")]))
+                await file.sync()
         except BaseException:
             await file.close()
             raise
-        proven_end, framer.durable = framer.durable, framer.end
         end = cls(
             supply,
             log.segments,
@@ -238,6 +243,9 @@ class LogEnd:
         """Make all writes durable."""
         if self.durable < self.written:
             await self._file.sync()
+            if self._needs_proof:
+                await self._file.write(*self._proof())
+                await self._file.sync()
             self._note_synced()
 
     @property
@@ -249,6 +257,8 @@ class LogEnd:
         """Write and sync records without suspending."""
         self._file.write_through(*self._framed(records))
         self._note_written(records)
+        if self._needs_proof:
+            self._file.write_through(*self._proof())
         self._note_synced()
 
     def _framed(self, records: Sequence[Record]) -> tuple[int, bytes]:
@@ -257,9 +267,17 @@ class LogEnd:
         offset, self._proven_end = framer.end, framer.durable
         data = framer.frame(records)
         self.written_bytes += len(data)
+        self._needs_proof = self._needs_proof or _may_look_torn(offset, data)
         if framer.end > self._file.size:
             data += bytes(self._ahead_bytes)
         return offset, data
+
+    def _proof(self) -> tuple[int, bytes]:
+        """Return the offset and a frame that proves all others durable; they must be synced."""
+        framer = self._framer
+        self._proven_end = framer.durable = framer.end
+        self._needs_proof = False
+        return framer.end, framer.frame([Record(MARK, b"")])
 
     def _note_written(self, records: Sequence[Record]) -> None:
         self._records_end = self._framer.end
@@ -297,8 +315,7 @@ class LogEnd:
     async def mark(self) -> None:
         """Write a proof that everything is durable, unless later frames prove it already."""
         if self._proven_end < self._records_end:
-            offset, self._proven_end = self._framer.end, self._framer.durable
-            await self._file.write(offset, self._framer.frame([Record(MARK, b"")]))
+            await self._file.write(*self._proof())
             await self._file.sync()
 
     async def close(self) -> None:
@@ -311,6 +328,18 @@ class LogEnd:
             for kind, payload in records:
                 if kind in self._carried_types:
                     self._carried[kind] = Record(kind, payload)
+
+
+def _may_look_torn(offset: int, frames: bytes) -> bool:
+    """Return whether one flipped bit could leave these frames with a sector of zeros.
+
+    Recovery would take that for a torn write, unless a later frame proves it durable. A frame has
+    at least one unit in each of its sectors, so it is enough to look at the first.
+    """
+    return any(
+        int.from_bytes(frames[begin : begin + UNIT_BYTES]).bit_count() <= 1
+        for begin in range(-offset % SECTOR_BYTES, len(frames), SECTOR_BYTES)
+    )
 
 
 async def _mend_tail(file: File, log: FoundLog) -> None:

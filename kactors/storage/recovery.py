@@ -15,7 +15,8 @@ that unwritten sectors are zeros:
 
 So the only damage that looks like a torn tail is damage with no valid data behind it as a proof:
 whole sectors of zeros in what the very last sync has covered, or a last file that has lost its
-whole end.
+whole end. One flipped bit never does: if a record has a sector that is all zeros, or one bit away
+from that, the writer adds the proof of rule 4 before it acknowledges the record.
 """
 
 from kactors import classes

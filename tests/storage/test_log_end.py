@@ -152,7 +152,7 @@ def test_a_preallocated_segment_keeps_its_size() -> None:
     disk = SimDisk()
     wal = drive(new_log(disk, segment_bytes=8192, preallocate=True))
 
-    wal.append([numbered(1, 5000)])
+    wal.append([Record(1, b"x" * 5001)])
     drive(wal.sync())
     sizes = [len(disk.content(path)) for path in disk.paths()]
     wal.append([numbered(2, 5000)])
@@ -171,7 +171,7 @@ def test_zeros_ahead_are_overwritten_before_there_are_more() -> None:
 
     sizes = []
     for number in range(1, 8):
-        wal.append([numbered(number, 584)])
+        wal.append([Record(1, b"%d" % number * 584)])
         drive(wal.sync())
         sizes.append(len(disk.content(path)))
     drive(wal.cut())
