@@ -15,7 +15,7 @@ from kactors.api.features import VALIDATED_MINOR, enabled
 from kactors.api.field_errors import FieldError
 from kactors.api.meta import name_of
 from kactors.api.names import generate_name
-from kactors.api.objects import Object, take_field
+from kactors.api.objects import Object, deep_copy, take_field
 from kactors.api.resource import Resource
 from kactors.api.schema.notation import in_notation_of
 from kactors.api.schema.types import fill_written
@@ -116,13 +116,18 @@ def before_update(
     strategy = resource.strategy
     after, before = new.setdefault("metadata", {}), old.get("metadata") or {}
     take_field(after, before, "generation")
+    if not status:
+        # The absence of these fields on one side would count as a change. The old object lacks
+        # some if an earlier release has stored it.
+        _fill_built_in(resource, new)
+        if resource.structure is None and new.get("spec") != old.get("spec"):
+            old = deep_copy(old)
+            _fill_built_in(resource, old)
     if status:
         strategy.prepare_for_status_update(new, old)
     elif subresource:
         strategy.prepare_for_subresource_update(subresource, new, old)
     else:
-        # The old object has these fields, so their absence would count as a change.
-        _fill_built_in(resource, new)
         if strategy.pod_spec or strategy.has_quantities:
             old = in_notation_of(new, old, f"@{resource.schema}")
         strategy.prepare_for_update(new, old)

@@ -85,10 +85,10 @@ def _structure() -> dict[str, Any]:
 
 
 @cache
-def _load_omitted_fields() -> dict[str, str]:
-    text = (files("kactors.api.schema") / "omitted.json").read_text(encoding="utf-8")
-    omitted: dict[str, str] = json.loads(text)
-    return omitted
+def _load_field_names(file: str) -> dict[str, str]:
+    """Return a table with some fields of each definition, separated by spaces."""
+    names: dict[str, str] = json.loads((files("kactors.api.schema") / file).read_text("utf-8"))
+    return names
 
 
 @cache
@@ -122,7 +122,8 @@ def definition(name: str, minor: int = MINOR) -> Definition:
     entry = _definition_entry(name, minor)
     if entry is None:
         raise UnknownKind(f"the structure of {name!r}")
-    required, omitted = entry["r"], _load_omitted_fields().get(name, entry.get("o", "")).split()
+    required = entry["r"]
+    omitted = _load_field_names("omitted.json").get(name, entry.get("o", "")).split()
     return Definition(
         name,
         {
@@ -241,50 +242,10 @@ def internal_diff(name: str, old: Object | None, new: Object | None) -> str:
     return "".join(list(unified_diff(before, after))[2:])
 
 
-_FIELDS: Final = {
-    "apiextensions.v1.CustomResourceDefinitionStatus": "conditions acceptedNames storedVersions",
-    "apiextensions.v1.CustomResourceDefinitionNames": "plural kind",
-    "apps.v1.ControllerRevision": "revision",
-    "apps.v1.StatefulSetSpec": "serviceName",
-    "apps.v1.StatefulSetStatus": "availableReplicas",
-    "authentication.v1.TokenReviewStatus": "user",
-    "autoscaling.v2.HorizontalPodAutoscalerStatus": "currentMetrics",
-    "core.v1.AzureFilePersistentVolumeSource": "secretNamespace",
-    "core.v1.ContainerStatus": "state lastState",
-    "core.v1.Event": (
-        "source firstTimestamp lastTimestamp eventTime reportingComponent reportingInstance"
-    ),
-    "core.v1.NodeDaemonEndpoints": "kubeletEndpoint",
-    "core.v1.NodeStatus": "daemonEndpoints nodeInfo",
-    "core.v1.ServiceStatus": "loadBalancer",
-    "core.v1.TypedLocalObjectReference": "apiGroup",
-    "core.v1.TypedObjectReference": "apiGroup",
-    "discovery.v1.Endpoint": "conditions",
-    "discovery.v1.EndpointSlice": "endpoints ports",
-    "events.v1.Event": (
-        "eventTime deprecatedSource deprecatedFirstTimestamp deprecatedLastTimestamp"
-    ),
-    "meta.v1.Condition": "reason message",
-    "networking.v1.IngressStatus": "loadBalancer",
-    "networking.v1.NetworkPolicySpec": "podSelector",
-    "policy.v1.PodDisruptionBudgetStatus": (
-        "disruptionsAllowed currentHealthy desiredHealthy expectedPods"
-    ),
-    "rbac.v1.ClusterRole": "rules",
-    "rbac.v1.Role": "rules",
-    "resource.v1.AllocationResult": "devices",
-    "scheduling.v1.PriorityClass": "value",
-    "storage.v1.CSINodeSpec": "drivers",
-}
-"""Beside what `_always` says of all definitions."""
-
-
-_LEFT_OUT: Final = frozenset({"core.v1.PodSpec", "apiextensions.v1.JSONSchemaProps"})
-"""Definitions whose defaults do the same."""
-
-
-_EMPTY: Final = {"s": "", "i": 0, "l": 0, "f": 0, "b": False, "q": "0"}
-_REQUIRED_TOO: Final = ("Status", "NodeSystemInfo", "DaemonEndpoint")
+_RECURSIVE: Final = "apiextensions.v1.JSONSchemaProps"
+_EMPTY: Final = {"s": "", "i": 0, "l": 0, "f": 0, "b": False, "q": "0", "x": 0}
+#: An empty list does not survive upstream's storage.
+_MISSING: Final[tuple[Any, ...]] = (None, [], ())
 
 
 Filler = Callable[[Object], None]
@@ -295,27 +256,12 @@ def fill_written(name: str, obj: Object, minor: int = MINOR) -> None:
 
     Upstream's objects are Go structs: what is no pointer, and not marked ``omitempty``, has a value
     always, and scripts rely on it: ``status: {}``, ``status.replicas: 0``, ``rules: null``. The
-    OpenAPI definitions do not tell pointers from values, hence the table.
+    OpenAPI definitions do not tell pointers from values, hence ``written.json``.
 
     Source: kubernetes staging/src/k8s.io/api/*/v1/types.go.
     """
     if (fill := _filler(name, minor)) is not None:
         fill(obj)
-
-
-def _always(structure: Definition) -> tuple[str, ...]:
-    """Return the names of the fields that are always written."""
-    names = set(_FIELDS.get(structure.name, "").split())
-    whole = "apiVersion" in structure.fields
-    for name, field in structure.fields.items():
-        if (
-            field.type == "@meta.v1.ObjectMeta"
-            or (whole and name in {"spec", "status"})
-            or (structure.name.endswith("Condition") and field.type in {"t", "u"})
-            or (field.required and structure.name.endswith(_REQUIRED_TOO))
-        ):
-            names.add(name)
-    return tuple(name for name in structure.fields if name in names)
 
 
 def _empty(kind: str) -> Any:
@@ -330,32 +276,30 @@ def _empty(kind: str) -> Any:
 @cache
 def _filler(name: str, minor: int) -> Filler | None:
     """Return a function that adds the fields a definition always writes; None if there are none."""
-    if name in _LEFT_OUT:
+    if name == _RECURSIVE:
         return None
     structure = definition(name, minor)
+    listed = _load_field_names("written.json").get(name, "").split()
     written = tuple(
-        (
-            key,
-            None if key in {"apiGroup", "secretNamespace"} else _empty(structure.fields[key].type),
-        )
-        for key in _always(structure)
+        (key, _empty(field.type) if key in listed else None)
+        for key, field in structure.fields.items()
+        if key in listed or f"*{key}" in listed
     )
-    parts = []
-    for field_name, field in structure.fields.items():
+    parts = {}
+    for key, field in structure.fields.items():
         inner = field.type.lstrip("[{")
         if inner[0] == "@" and (fill := _filler(inner[1:], minor)) is not None:
-            parts.append((field_name, field.type[0], fill))
+            parts[key] = (field.type[0], fill)
     if not written and not parts:
         return None
-    inside = tuple(parts)
 
     def fill_in(obj: Object) -> None:
         for key, empty in written:
-            if not obj.get(key) and obj.get(key) != "":
+            if obj.get(key) in _MISSING:
                 obj[key] = deep_copy(empty)
-        for key, shape, fill in inside:
-            value = obj.get(key)
-            if value is not None:
+        for key, value in obj.items():
+            if key in parts and value is not None:
+                shape, fill = parts[key]
                 for item in _items(value, shape):
                     fill(item)
 

@@ -117,7 +117,7 @@ def _with_mutable_of(after: Object, before: Object) -> tuple[Object, list[FieldE
     munged = dict(after)
     errors: list[FieldError] = []
     for name in ("containers", "initContainers"):
-        if name in munged:
+        if munged.get(name):
             pairs = zip(munged[name], before.get(name) or (), strict=True)
             munged[name] = [{**container, "image": old.get("image")} for container, old in pairs]
     for name in ("activeDeadlineSeconds", "tolerations", "schedulingGates"):

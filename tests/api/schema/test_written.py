@@ -3,13 +3,28 @@
 import pytest
 
 from kactors.api.objects import Object
+from kactors.api.registry import REGISTRY
+from kactors.api.rest import before_update
 from kactors.api.schema.types import fill_written
+from tests.api.kinds.objects import changed, created
 
+TEMPLATE = {"metadata": {}, "spec": {"containers": None}}
 WRITTEN: list[tuple[str, Object, Object]] = [
-    ("apps.v1.Deployment", {"spec": {"replicas": 1}}, {"metadata": {}, "status": {}}),
-    ("apps.v1.ReplicaSet", {}, {"metadata": {}, "spec": {}, "status": {"replicas": 0}}),
+    ("apps.v1.ReplicaSet", {}, {"metadata": {}, "spec": {"selector": None, "template": TEMPLATE},
+                                "status": {"replicas": 0}}),
+    ("apps.v1.StatefulSetOrdinals", {}, {"start": 0}),
+    ("core.v1.HTTPHeader", {"name": "X"}, {"value": ""}),
+    ("core.v1.SleepAction", {}, {"seconds": 0}),
+    ("core.v1.ISCSIVolumeSource", {"iqn": "a", "targetPortal": "b"}, {"lun": 0}),
+    ("core.v1.PodSpec", {"containers": [{"name": "c"}], "volumes": [{"projected": {}}]},
+     {"containers": [{"name": "c", "resources": {}}],
+      "volumes": [{"name": "", "projected": {"sources": None}}]}),
+    ("flowcontrol.v1.LimitedPriorityLevelConfiguration",
+     {"nominalConcurrencyShares": 0, "limitResponse": {"type": "Reject"}}, {}),
+    ("resource.v1.ResourceClaimSpec", {}, {"devices": {"requests": None}}),
+    ("resource.v1.ResourcePool", {"name": "p", "resourceSliceCount": 1}, {"generation": 0}),
     ("rbac.v1.Role", {"rules": []}, {"metadata": {}, "rules": None}),
-    ("core.v1.PodTemplate", {"template": {}}, {"metadata": {}, "template": {"metadata": {}}}),
+    ("core.v1.PodTemplate", {"template": {}}, {"metadata": {}, "template": TEMPLATE}),
     (
         "apps.v1.DeploymentStatus",
         {"conditions": [{"type": "a", "status": "True"}]},
@@ -43,3 +58,11 @@ def test_objects_do_not_share_what_is_filled_in() -> None:
     fill_written("core.v1.Service", second)
     first["status"]["loadBalancer"]["ingress"] = []
     assert second["status"] == {"loadBalancer": {}}
+
+
+def test_an_object_that_was_stored_without_such_a_field_can_be_updated() -> None:
+    """The spec of a pod cannot change, and has not."""
+    new = created("Pod", ("spec.containers.0.lifecycle", {"preStop": {"sleep": {}}}))
+    old = changed(new, ("spec.containers.0.lifecycle.preStop.sleep.seconds", ...))
+    before_update(REGISTRY.by_name("pods"), new, old)
+    assert new["metadata"]["generation"] == 1

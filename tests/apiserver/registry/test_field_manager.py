@@ -73,6 +73,7 @@ def _step(manager: FieldManager, live: Object | None, step: list[Any]) -> Object
     operation, _, subresource, force, sent, *_ = step
     version, kind = manager.resource.api_version, manager.resource.kind
     before = live or {"apiVersion": version, "kind": kind, "metadata": {}}
+    fill_written(manager.resource.schema, before)  # as a stored object is
     if operation == "Apply":
         return manager.apply(sent, before, force=force)
     made: Object = deep_copy(sent)
