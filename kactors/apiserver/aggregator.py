@@ -3,13 +3,15 @@
 An extension server is a program of a user, behind a Service, that serves one version of an API
 group. The apiserver authenticates and authorizes a client as for its own resources, and sends the
 user's identity in headers of the forwarded request. Groups that the apiserver serves itself are
-never forwarded.
+never forwarded. Requests over HTTP and their answers are passed on unread; only those of
+kactors' own clients, which send messages, are translated.
 
 Source: ``staging/src/k8s.io/kube-aggregator/pkg/apiserver/handler_proxy.go`` of Kubernetes, and
 ``pkg/controllers/status/remote/remote_available_controller.go``.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from hashlib import blake2b
 from string import punctuation
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -18,22 +20,23 @@ from urllib.parse import quote, urlencode
 import orjson
 
 from kactors.api.codec import decode_patch, encode_value
-from kactors.api.errors import ApiError, ServiceUnavailable, from_status
+from kactors.api.errors import ApiError, BadRequest, InternalError, ServiceUnavailable, from_status
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch, WatchBatch, WatchEvent
+from kactors.api.schema import conform
 from kactors.apiserver.authentication.user import LOOPBACK, User
 from kactors.apiserver.backend import Backend
 from kactors.apiserver.cache.watchers import EVERYTHING
 from kactors.apiserver.errors import UnknownPath
 from kactors.apiserver.handlers.watch import Sink
-from kactors.apiserver.messages import ExtensionDocument
+from kactors.apiserver.messages import ExtensionDocument, ExtensionRequest
 from kactors.apiserver.openapi_conversion import v2_to_v3
 from kactors.errors import KactorsError
-from kactors.runtime import Event, move_on_after, open_nursery, sleep
+from kactors.runtime import Event, fail_after, move_on_after, open_nursery, sleep
 
 if TYPE_CHECKING:
-    from kactors.transport.http.client import HttpClient
+    from kactors.transport.http.client import Answer, HttpClient
     from kactors.transport.http.messages import Header, Response
 
 
@@ -43,6 +46,7 @@ _METHODS: Final = {
     "delete": "DELETE", "deletecollection": "DELETE",
 }  # fmt: skip
 _JSON: Final = "application/json"
+_EVENTS: Final = ("ADDED", "MODIFIED", "DELETED", "BOOKMARK")
 _ANSWER_SECONDS: Final = 60.0
 _CHECK_SECONDS: Final = 5.0
 #: When the attempts of a check begin. Upstream starts all at once, but the first usually suffices.
@@ -53,6 +57,8 @@ _PAUSES: Final = (2.0, 30.0)
 _AGGREGATOR: Final = User("system:aggregator")
 #: The headers of a document that its reader has to know.
 _DOCUMENT: Final = (b"etag", b"vary", b"cache-control", b"expires", b"location")
+#: The beginnings of the headers in which a client claims an identity.
+_CLAIMED: Final = (b"authorization", b"impersonate-", b"x-remote-")
 #: The errors that a call to an aggregated server may raise.
 _TROUBLE: Final = (KactorsError, OSError, ValueError)
 
@@ -108,6 +114,36 @@ class Aggregator:
         """Signal that the APIServices have changed."""
         self._news.set()
 
+    def serves(self, group: str, version: str) -> bool:
+        """Return whether an extension server is registered for a group's version."""
+        return self._registered(group, version) is not None
+
+    @asynccontextmanager
+    async def forward(self, user: User, request: ExtensionRequest) -> "AsyncIterator[Answer]":
+        """Pass on an HTTP request in a user's name; return the answer when its head has come.
+
+        Raises:
+            BadRequest: the client requests another protocol.
+            ServiceUnavailable: the extension server does not answer.
+        """
+        service = self._serving(request.group, request.version)
+        if service is None:
+            raise ServiceUnavailable("service unavailable")
+        if request.upgrade:
+            raise BadRequest("kactors passes no upgrades on to extension servers: use plain HTTP")
+        headers = [header for header in request.headers if not header[0].startswith(_CLAIMED)]
+        async with AsyncExitStack() as stack:
+            client = await stack.enter_async_context(aclosing(await self._client_for(service)))
+            opened = client.open(
+                request.method, request.target, headers=headers + _identity(user), body=request.body
+            )
+            try:
+                with fail_after(_ANSWER_SECONDS):
+                    answer = await stack.enter_async_context(opened)
+            except _TROUBLE as problem:
+                raise _unavailable_error(problem) from problem
+            yield answer
+
     async def answer(self, user: User, request: ApiRequest) -> ApiResponse | None:
         """Forward a request; return the response, or None if no extension server serves it.
 
@@ -120,7 +156,7 @@ class Aggregator:
             return None
         body = orjson.dumps(decode_patch(request.body)) if request.body else b""
         kind = request.content_type if request.verb == "patch" else _JSON
-        headers = [*_identity(user), (b"content-type", kind.encode())]
+        headers = [*_json_headers(user), (b"content-type", kind.encode())]
         reply = await self._send_request(service, method, _target(request), headers, body)
         return ApiResponse(reply.status, encode_value(_object_in(reply)))
 
@@ -138,16 +174,19 @@ class Aggregator:
             return False
         client = await self._client_for(service)
         try:
-            async with client.open("GET", _target(request), headers=_identity(user)) as answer:
+            async with client.open("GET", _target(request), headers=_json_headers(user)) as answer:
                 if answer.status != 200:
-                    raise from_status(_object_in(Response(answer.status, await answer.read_all())))
+                    refusal = _object_in(Response(answer.status, await answer.read_all()))
+                    raise _error_in(refusal, answer.status)
                 if request.confirm:
                     await out.send(WatchBatch(()))
                 rest = b""
                 while piece := await answer.read():
                     *lines, rest = (rest + piece).split(b"\n")
-                    if events := tuple(map(_parse_watch_event, filter(None, lines))):
-                        await out.send(WatchBatch(events))
+                    for line in filter(bytes.strip, lines):
+                        await out.send(WatchBatch((_parse_watch_event(line),)))
+                if rest.strip():
+                    await out.send(WatchBatch((_parse_watch_event(rest),)))
         except ApiError:
             raise
         except _TROUBLE as problem:
@@ -207,7 +246,7 @@ class Aggregator:
         path = f"/apis/{service['spec']['group']}/{service['spec']['version']}"
         try:
             reply = await self._send_request(
-                service, "GET", path, _identity(LOOPBACK), b"", _CHECK_SECONDS
+                service, "GET", path, _json_headers(LOOPBACK), b"", _CHECK_SECONDS
             )
             kinds = _object_in(reply)
             if reply.status != 200 or not isinstance(kinds.get("resources"), list):
@@ -228,7 +267,7 @@ class Aggregator:
         try:
             spec = await self._spec_of(service, self.specs.pop(name, None))
             reply = await self._send_request(
-                service, "GET", "/openapi/v3", _identity(_AGGREGATOR), b"", _CHECK_SECONDS
+                service, "GET", "/openapi/v3", _json_headers(_AGGREGATOR), b"", _CHECK_SECONDS
             )
             paths = _object_in(reply).get("paths") if reply.status == 200 else None
         except ApiError:
@@ -252,7 +291,7 @@ class Aggregator:
             service: the APIService.
             before: the previous spec.
         """
-        headers = _identity(_AGGREGATOR)
+        headers = _json_headers(_AGGREGATOR)
         if before is not None and before.etag:
             headers.append((b"if-none-match", before.etag.encode("latin-1")))
         reply = await self._send_request(
@@ -293,8 +332,9 @@ class Aggregator:
             return ApiResponse(status, body, headers=described)
         target = f"/openapi/v3/{quote(asked.path)}" + (f"?{asked.query}" if asked.query else "")
         headers = [(name.encode(), text.encode()) for name, text in asked.headers]
-        identity = [header for header in _identity(_AGGREGATOR) if header[0] != b"accept"]
-        reply = await self._send_request(service, "GET", target, [*identity, *headers], b"")
+        reply = await self._send_request(
+            service, "GET", target, headers + _identity(_AGGREGATOR), b""
+        )
         reply_headers = [("content-type", reply.content_type)]
         reply_headers += [
             (name.decode(), text.decode("latin-1"))
@@ -308,14 +348,17 @@ class Aggregator:
         entries = self._backend.caches.of(_REGISTRATION, "apiservices").select(EVERYTHING)
         return [entry.object for entry in entries if self._is_remote(entry.object)]
 
-    def _serving(self, group: str, version: str) -> Object | None:
+    def _registered(self, group: str, version: str) -> Object | None:
         """Return the APIService of a group's version, or None if no extension server serves it."""
         entry = self._backend.caches.of(_REGISTRATION, "apiservices").get("", f"{version}.{group}")
-        if entry is None or not self._is_remote(entry.object):
-            return None
-        if self._backend.extension_problems.get(entry.name):
+        return entry.object if entry is not None and self._is_remote(entry.object) else None
+
+    def _serving(self, group: str, version: str) -> Object | None:
+        """As `_registered`, but raise `ServiceUnavailable` if the server has failed its check."""
+        service = self._registered(group, version)
+        if service is not None and self._backend.extension_problems.get(name_of(service)):
             raise ServiceUnavailable("service unavailable")
-        return entry.object
+        return service
 
     def _is_remote(self, service: Object) -> bool:
         """Return whether an APIService refers to an extension server."""
@@ -371,10 +414,12 @@ def _identity(user: User) -> "list[Header]":
     if user.uid:
         named.append(("x-remote-uid", user.uid))
     named += [(f"x-remote-extra-{quote(key.lower(), safe='')}", value) for key, value in user.extra]
-    headers = [
-        (name.encode(), quote(text, safe=f" {punctuation}").encode()) for name, text in named
-    ]
-    return [*headers, (b"accept", _JSON.encode())]
+    return [(name.encode(), quote(text, safe=f" {punctuation}").encode()) for name, text in named]
+
+
+def _json_headers(user: User) -> "list[Header]":
+    """Return the headers of a request whose answer the apiserver reads."""
+    return [*_identity(user), (b"accept", _JSON.encode())]
 
 
 def _target(request: ApiRequest | ApiWatch) -> str:
@@ -410,8 +455,22 @@ def _object_in(answer: "Response") -> Object:
     return {**status, "message": text, "reason": "", "code": answer.status}
 
 
+def _error_in(status: Object, code: int) -> ApiError:
+    """Return the error for a ``Status``, whose fields may have any type."""
+    try:
+        conformed = conform("meta.v1.Status", status).obj
+    except ApiError:
+        conformed = {"message": orjson.dumps(status).decode()}
+    return from_status({"code": code, **conformed})
+
+
 def _parse_watch_event(line: bytes) -> WatchEvent:
+    """Return an event of a watch; raise the `ApiError` that it reports, or that it is none."""
     event = orjson.loads(line)
-    version = str(field(event["object"], "metadata", "resourceVersion", default=""))
-    revision = int(version) if version.isdecimal() else 0
-    return WatchEvent(event["type"], encode_value(event["object"]), revision)
+    kind, obj = field(event, "type"), field(event, "object")
+    if kind == "ERROR" and isinstance(obj, dict):
+        raise _error_in(obj, InternalError.code)
+    if kind not in _EVENTS or not isinstance(field(obj, "metadata"), dict):
+        raise InternalError(f"unable to decode an event from the watch stream: {line[:200]!r}")
+    version = str(obj["metadata"].get("resourceVersion"))
+    return WatchEvent(kind, encode_value(obj), int(version) if version.isdecimal() else 0)

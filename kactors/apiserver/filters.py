@@ -38,6 +38,7 @@ class Handlers:
         flow_control: the limits that requests are subject to, or None.
         create_all: handles a request that creates several objects as a whole; None if each of them
             goes through ``answer``.
+        filters: each calls a handler with a request; the outermost is last.
     """
 
     answer: Callable[[ApiRequest], Awaitable[ApiResponse]]
@@ -45,6 +46,7 @@ class Handlers:
     check_path: Callable[[CheckPath], Awaitable[ApiResponse]]
     flow_control: FlowControl | None = None
     create_all: Callable[[ApiRequest], Awaitable[ApiResponse]] | None = None
+    filters: Sequence[Callable[..., Awaitable[ApiResponse]]] = ()
 
 
 def filtered(
@@ -72,6 +74,7 @@ def filtered(
             partial(flows.answer, partial(create_all, api, api.answer))
             if flow_control.batches
             else None,
+            (flows.answer,),
         )
     if audit is None:
         return handlers
@@ -125,4 +128,5 @@ def _with_audit(
         partial(auditor.watch, inner.watch),
         partial(auditor.answer, inner.check_path),
         inner.flow_control,
+        filters=(*inner.filters, auditor.answer),
     )

@@ -1,7 +1,7 @@
 """Messages to an apiserver besides API requests, for example to check its health."""
 
-from kactors.actors.request import Request
-from kactors.api.requests import ApiResponse, Impersonation, Origin
+from kactors.actors.request import Request, StreamRequest
+from kactors.api.requests import ApiRequest, ApiResponse, Impersonation, Origin
 from kactors.wire import message
 
 
@@ -120,6 +120,30 @@ class CheckPath(Request[ApiResponse]):
     token: str = ""
     impersonation: Impersonation | None = None
     origin: Origin | None = None
+
+
+@message("apiserver.extension_request")
+class ExtensionRequest(StreamRequest[ApiResponse]):
+    """An HTTP request for an extension server, to be passed on unread.
+
+    The first response has the status and the headers, and each further one a part of the body, or
+    the code 502 if the rest is lost. A refusal by the apiserver is one response, with a ``Status``
+    as its body. There is no response if no extension server has the group's version.
+
+    Attributes:
+        asked: the request as it is authorized and audited, without a body.
+        target: the path and the query, as they were sent.
+        upgrade: whether the client requests another protocol.
+    """
+
+    group: str
+    version: str
+    asked: ApiRequest | CheckPath
+    method: str
+    target: str
+    headers: tuple[tuple[bytes, bytes], ...]
+    body: bytes
+    upgrade: bool = False
 
 
 @message("apiserver.cached_read")

@@ -70,6 +70,7 @@ from kactors.apiserver.messages import (
     ExtensionDocument,
     ExtensionKinds,
     ExtensionKindsResponse,
+    ExtensionRequest,
     ExtensionSpecs,
     ExtensionSpecsResponse,
     Health,
@@ -405,6 +406,16 @@ class ApiServer(Actor):
             return await self.aggregator.document(asked)
         except ApiError as problem:
             return ApiResponse(problem.code, encode(problem.status()))
+
+    @streams
+    async def on_extension_request(
+        self, request: ExtensionRequest, out: StreamWriter[ApiResponse]
+    ) -> None:
+        """Pass an HTTP request on to its extension server, and the answer back."""
+        if self.ready and self.aggregator.serves(request.group, request.version):
+            from kactors.apiserver.handlers.forward import forward
+
+            await forward(self.api, self._handlers, request, out)
 
     @serves
     async def on_health(self, _: Health) -> HealthResponse:

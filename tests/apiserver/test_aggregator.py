@@ -9,8 +9,9 @@ import pytest
 import trustme
 
 from kactors.actors import Actor, Address
+from kactors.api.errors import ApiError
 from kactors.api.objects import Object
-from kactors.apiserver.aggregator import _identity
+from kactors.apiserver.aggregator import _identity, _parse_watch_event
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.http.config import HttpFrontConfig
 from kactors.apiserver.http.front import HttpFront
@@ -19,7 +20,7 @@ from kactors.transport.http.client import HttpClient
 from kactors.transport.http.messages import Request, Response
 from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits, Send
 from kactors.transport.link import LinkRule
-from kactors.transport.streams import listen, network_of
+from kactors.transport.streams import StreamBroken, listen, network_of
 from tests.apiserver.cluster import AUTHORITY, Cluster
 from tests.apiserver.http.fronts import Http
 
@@ -265,7 +266,7 @@ def test_an_openapi_document_of_another_structure_is_left_out() -> None:
 
 
 def test_requests_are_passed_on_with_their_user() -> None:
-    """Reads, writes and watches; refusals of the server come back as a Status."""
+    """Reads, writes and watches; refusals of the server come back as they are."""
     leaves = f"/apis/{GROUP}/namespaces/default/leaves"
 
     async def story(http: Http, _api: Any) -> None:
@@ -275,9 +276,9 @@ def test_requests_are_passed_on_with_their_user() -> None:
         assert "labelSelector=a%3Db" in Tea.seen[-1].target
         assert await http.ask("POST", leaves, leaf("c")) == (200, leaf("c"))
         assert Tea.seen[-1].header(b"x-remote-user") == "kubernetes-admin"
-        code, status = await http.ask("GET", f"{leaves}/lost")
-        assert (code, status["kind"], status["message"]) == (404, "Status", "no such leaf")
-        watched = await http.send("GET", f"{leaves}?watch=1")
+        lost = await http.send("GET", f"{leaves}/lost")
+        assert (lost.status, lost.content_type, lost.body) == (404, "text/plain", b"no such leaf\n")
+        watched = await http.send("GET", f"{leaves}?watch=true")
         assert json.loads(watched.body) == {"type": "ADDED", "object": leaf("a")}
 
     play(story)
@@ -308,9 +309,9 @@ def test_a_server_that_is_away_is_unavailable() -> None:
         await sleep(8)
         service = await api.get("apiservices", "", "v2.tea.example.com")
         assert service["status"]["conditions"][0]["reason"] == "FailedDiscoveryCheck"
-        code, status = await http.ask("GET", "/apis/tea.example.com/v2/leaves")
-        assert (code, status["reason"]) == (503, "ServiceUnavailable")
-        assert status["message"] == "service unavailable"  # without another attempt
+        for path in ("/apis/tea.example.com/v2", "/apis/tea.example.com/v2/leaves"):
+            refused = await http.send("GET", path)  # without another attempt
+            assert (refused.status, refused.body) == (503, b"service unavailable\n")
         assert (await http.send("GET", "/apis/none.example.com/v1/leaves")).status == 404
 
     play(story)
@@ -379,3 +380,108 @@ def test_one_unanswered_attempt_does_not_make_a_server_unavailable() -> None:
         assert await availability(api, 40) == ["True"]
 
     play(story, HalfDeadTea)
+
+
+LEAVES = f"/apis/{GROUP}/namespaces/default/leaves"
+
+
+class OpaqueTea(Tea):
+    """Answers in ways that the apiserver could not translate."""
+
+    async def handle(self, exchange: Exchange) -> Response | None:
+        """Answer according to the end of the path."""
+        request = exchange.request
+        if not request.target.startswith(LEAVES):
+            return await super().handle(exchange)
+        self.seen.append(request)
+        last = request.target.partition("?")[0].rpartition("/")[2]
+
+        async def produce(send: Send) -> None:
+            await send(b"one\n")
+            await sleep(100)
+            if last == "broken":
+                raise StreamBroken("the server ends")
+            await send(b"two\n")
+
+        if last in {"log", "broken"}:
+            await exchange.respond(200, (), produce)
+            return None
+        if last.isdecimal():
+            return Response(int(last), b"", "", ((b"location", b"/b"),) if last == "302" else ())
+        headers = ((b"warning", b'299 - "a"'), (b"warning", b'299 - "b"'), (b"etag", b'"1"'))
+        return Response(418, request.body, "application/json", headers)
+
+
+@pytest.mark.parametrize("method", ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"])
+def test_a_request_and_its_answer_are_not_read(method: str) -> None:
+    async def story(http: Http, _api: Any) -> None:
+        target = f"{LEAVES}/a%20b/c/d/e/?k=2&k=1&timeout=soon&pretty=true&flag"
+        sent = {"accept": "image/png", "content_type": "text/x-tea", "x_kind": "green"}
+        answer = await http.send(method, target, b"\xff{", **sent)
+        seen = Tea.seen[-1]
+        assert (seen.method, seen.target, seen.body) == (method, target, b"\xff{")
+        assert {name: seen.header(name.replace("_", "-").encode()) for name in sent} == sent
+        assert (answer.status, answer.body) == (418, b"\xff{")
+        assert answer.content_type == "application/json"
+        warnings = [text for name, text in answer.headers if name == b"warning"]
+        assert warnings == [b'299 - "a"', b'299 - "b"']
+
+    play(story, OpaqueTea)
+
+
+def test_a_client_cannot_give_itself_another_identity() -> None:
+    async def story(http: Http, _api: Any) -> None:
+        claimed = {"x_remote_user": "eve", "x_remote_group": "eve", "x_remote_extra_a": "eve"}
+        await http.send("GET", LEAVES, connection="x-remote-user, x-hop", x_hop="eve", **claimed)
+        seen = Tea.seen[-1]
+        assert seen.values(b"x-remote-user") == ["kubernetes-admin"]
+        assert not [name for name, text in seen.headers if text == b"eve"]
+        assert not seen.header(b"authorization")
+
+    play(story, OpaqueTea)
+
+
+def test_answers_without_a_body_leave_the_connection_usable() -> None:
+    """A redirect is refused, as upstream does by default."""
+
+    async def story(http: Http, _api: Any) -> None:
+        for method, code, expected in (("GET", 204, 204), ("GET", 304, 304), ("HEAD", 200, 200),
+                                       ("GET", 302, 502), ("GET", 201, 201)):  # fmt: skip
+            assert (await http.send(method, f"{LEAVES}/{code}")).status == expected
+
+    play(story, OpaqueTea)
+
+
+def test_a_stream_arrives_in_parts_and_breaks_with_its_source() -> None:
+    async def story(http: Http, _api: Any) -> None:
+        headers = [(b"authorization", f"Bearer {http.token}".encode())]
+        async with http.client.open("GET", f"{LEAVES}/a/log", headers=headers) as answer:
+            assert [await answer.read() for _ in range(3)] == [b"one\n", b"two\n", b""]
+        async with http.client.open("GET", f"{LEAVES}/a/broken", headers=headers) as answer:
+            assert await answer.read() == b"one\n"
+            with pytest.raises(StreamBroken):
+                await answer.read()
+
+    play(story, OpaqueTea)
+
+
+def test_an_upgrade_and_a_huge_body_are_refused() -> None:
+    async def story(http: Http, _api: Any) -> None:
+        code, status = await http.ask("GET", LEAVES, connection="Upgrade", upgrade="websocket")
+        assert (code, "no upgrades" in status["message"]) == (400, True)
+        assert (await http.send("POST", LEAVES, bytes(4 << 20))).status == 413
+        assert not [request for request in Tea.seen if request.target == LEAVES]
+
+    play(story, OpaqueTea)
+
+
+@pytest.mark.parametrize(
+    "event",
+    [[], {"items": []}, {"type": [], "object": {}}, {"type": "ADDED", "object": {"metadata": 1}},
+     {"type": "ERROR", "object": {"details": 1}}],
+    ids=str,
+)  # fmt: skip
+def test_a_malformed_event_is_an_error_for_own_clients(event: Any) -> None:
+    with pytest.raises(ApiError) as raised:
+        _parse_watch_event(json.dumps(event).encode())
+    assert raised.value.code == 500

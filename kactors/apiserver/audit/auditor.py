@@ -108,7 +108,8 @@ class Auditor:
         except Exception as fault:
             await stages.fail(fault)
             raise
-        if getattr(request, "subresource", "") in _LASTING or stages.record.user is _NOBODY:
+        lasts = request.verb == "watch" or getattr(request, "subresource", "") in _LASTING
+        if lasts or stages.record.user is _NOBODY:
             await stages.write(_STARTED, stages.begun(response))
         await stages.write(_COMPLETE, stages.ended(response))
         return evolve(response, headers=(*response.headers, (_AUDIT_ID, stages.record.number)))

@@ -161,7 +161,7 @@ def _agent_of(component: User) -> str:
 
 
 def _response_status(response: ApiResponse) -> Object:
-    if response.code < 400:
+    if response.code < 400 or not response.body:  # an extension server's answer is not read
         return {"metadata": {}, "code": response.code}
     status = decode(response.body)
     keys = ("metadata", "status", "message", "reason", "details", "code")

@@ -231,18 +231,6 @@ async def extension_kinds(actor: Actor, config: HttpFrontConfig) -> Extensions:
     return Extensions([decode(body) for body in answer.lists], dict(answer.documents))
 
 
-def list_of(kinds: Iterable[Object], group: str, version: str) -> Object | None:
-    """Return the resource list of a group's version, or None if no extension server has it."""
-    return next(
-        (
-            resource_list
-            for resource_list in kinds
-            if resource_list["groupVersion"] == f"{group}/{version}"
-        ),
-        None,
-    )
-
-
 def with_versions(document: Object | None, kinds: Iterable[Object], group: str) -> Object | None:
     """Add the versions of extension servers to a group's document.
 

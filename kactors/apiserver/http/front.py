@@ -3,6 +3,7 @@
 import traceback
 from collections.abc import Mapping, Sequence
 from typing import Final
+from urllib.parse import unquote
 
 import attrs
 
@@ -21,6 +22,7 @@ from kactors.api.errors import (
 )
 from kactors.api.features import enabled
 from kactors.api.meta import name_of
+from kactors.api.registry import REGISTRY
 from kactors.api.releases import warnings_in
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch, Origin
 from kactors.api.resource import Resource
@@ -29,10 +31,11 @@ from kactors.apiserver.errors import UnknownMethod, UnknownPath
 from kactors.apiserver.http.config import HttpFrontConfig
 from kactors.apiserver.http.containers import CONNECTIONS, Containers, connect_options
 from kactors.apiserver.http.custom import CustomKinds
+from kactors.apiserver.http.health import TEXT
 from kactors.apiserver.http.kubelet import KubeletFront
 from kactors.apiserver.http.media_types import PLAIN, form_of, status_form
 from kactors.apiserver.http.other_paths import BUILT_IN, OtherPaths, not_found
-from kactors.apiserver.http.proxying import path_behind
+from kactors.apiserver.http.proxying import forwarded_headers, path_behind, relay
 from kactors.apiserver.http.reading import Ambiguous, ambiguous_body, body_of, media_type_of
 from kactors.apiserver.http.requests import (
     Identities,
@@ -52,7 +55,7 @@ from kactors.apiserver.http.writing import (
     response_of,
     stored_object,
 )
-from kactors.apiserver.messages import CachedRead
+from kactors.apiserver.messages import CachedRead, CheckPath, ExtensionRequest
 from kactors.apiserver.options import is_true
 from kactors.errors import ungrouped
 from kactors.runtime import Waiter, waiter
@@ -77,6 +80,7 @@ _UNKNOWN: Final = encode(UnknownPath().status())
 _AGENT_MAX: Final = 1024
 _AUDIT_ID_MAX: Final = 64
 _MANAGER_BYTES_MAX: Final = 128
+_OWN_VERSIONS: Final = frozenset((kind.group, kind.version) for kind in REGISTRY.served())
 
 
 class HttpFront(Actor):
@@ -160,6 +164,12 @@ class HttpFront(Actor):
                 answer = await self._read(info.read)
                 if answer.code == _OK and form_of(info.accept) is PLAIN:
                     return stored_object(answer.body, answer.revision)
+            if (forwarded := self._for_extension(exchange, info)) is not None:
+                async with self.open_stream(self.config.apiserver, forwarded) as parts:
+                    async for head in parts:
+                        if head.body:
+                            return _refused(head, info.accept)
+                        return await relay(exchange, head, parts)
             if info.place is None:
                 return await self._others.handle(request, info.segments, info.token)
             return await self._on_resource(exchange, info.place, info)
@@ -167,6 +177,41 @@ class HttpFront(Actor):
             return refusal(problem, request.header(b"accept"))
         except RequestError as problem:
             return refusal(_unanswered(problem), request.header(b"accept"))
+
+    def _for_extension(self, exchange: Exchange, info: RequestInfo) -> ExtensionRequest | None:
+        """Return a request for an extension server; None if the apiserver has to answer.
+
+        Watches over WebSockets and bodies that are too large are left to it, too.
+        """
+        request, place, path = exchange.request, info.place, exchange.request.target.split("?")[0]
+        if info.segments[0] != "apis" or len(info.segments) < 3 or request.too_large:
+            return None
+        group, version = info.segments[1:3]
+        if (group, version) in _OWN_VERSIONS:
+            return None
+        asked: ApiRequest | CheckPath
+        if place is None:
+            asked = CheckPath(unquote(path), request.method.lower())
+        else:
+            verb = place.verb("GET" if request.method == "HEAD" else request.method)
+            verb = "watch" if verb == "list" and is_true(info.query, "watch") else verb
+            if verb == "watch" and request.upgrade:
+                return None
+            names = place.resource, place.namespace, place.name, place.subresource
+            asked = ApiRequest(verb, group, version, *names, dict(info.query))
+        identity = {"token": info.token, "impersonation": info.impersonation}
+        asked = evolve(asked, origin=self._origin(exchange), **identity)
+        headers = forwarded_headers(exchange, path)
+        return ExtensionRequest(
+            group,
+            version,
+            asked,
+            request.method,
+            request.target,
+            headers,
+            request.body,
+            request.upgrade,
+        )
 
     async def _read(self, read: CachedRead) -> ApiResponse:
         """Request a cached object; an apiserver on the same host answers without a wait."""
@@ -339,6 +384,13 @@ class HttpFront(Actor):
         return ApiResponse(_OK, revision=first.revision, items=tuple(items))
 
 
+def _refused(answer: ApiResponse, accept: str) -> Response:
+    """Return the apiserver's own answer to a request for an extension server."""
+    if answer.code == ServiceUnavailable.code:
+        return Response(answer.code, f"{decode(answer.body)['message']}\n".encode(), TEXT)
+    return response_of(answer, AnswerOptions(None, PLAIN, {}, 0, status_form(accept)))
+
+
 def _verb_of(target: ResourcePath, request: Request) -> str:
     """Return the API verb of a request, or raise `UnknownMethod`."""
     if request.method == "PATCH" and not target.name:
@@ -422,8 +474,8 @@ def _body(
 
     Args:
         request: the HTTP request.
-        resource: the requested resource; None if an extension server may have it. Its body is left
-            empty if it cannot be parsed.
+        resource: the requested resource; None if it is unknown. Its body is left empty if it
+            cannot be parsed.
         repeated, minor: see `body_of`.
         whole: whether the body must be a complete object of the resource's kind.
     """
@@ -433,9 +485,9 @@ def _body(
             request, resource.kind if is_known and resource is not None else "", repeated, minor
         )
     except ApiError:
-        if resource is not None:
+        if resource is not None or request.too_large:
             raise
-        return b""  # an extension server may have the kind
+        return b""  # the answer is that there is no such resource
 
 
 def _resolved(ambiguous: Ambiguous, resource: Resource, query: dict[str, str]) -> list[str]:

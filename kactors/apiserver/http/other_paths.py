@@ -19,7 +19,6 @@ from kactors.apiserver.http.custom import CustomKinds
 from kactors.apiserver.http.discovery import (
     Extensions,
     extension_kinds,
-    list_of,
     with_groups,
     with_items,
     with_versions,
@@ -185,7 +184,6 @@ class OtherPaths:
                 document = with_versions(discovery.group_of(served, group), others.kinds, group)
             case ("apis", group, version):
                 document = discovery.resource_list(served, group, version)
-                document = document or list_of(others.kinds, group, version)
         if document is None:
             known = segments[0] == "api" or (len(segments) == 3 and segments[1] in BUILT_IN)
             return refusal(UnknownPath(), accept) if known else not_found()

@@ -1,4 +1,4 @@
-"""The API proxy for pods and Services: forwards HTTP requests to servers in pods.
+"""The API proxy: forwards HTTP requests to servers in pods, and to extension servers.
 
 The apiserver has already authorized the request and located the pod. Connections go through the
 pod's kubelet. Servers receive the proxy's path in the header ``X-Forwarded-Uri``; for those that
@@ -20,15 +20,18 @@ import attrs
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError
+from kactors.actors.stream_reader import StreamReader
 from kactors.api.errors import ServiceUnavailable
 from kactors.api.objects import Object
+from kactors.api.requests import ApiResponse
+from kactors.apiserver.http.health import TEXT
 from kactors.apiserver.service_resolver import PodNetwork
 from kactors.runtime import TooSlowError
 from kactors.transport.envelope import Address
 from kactors.transport.http.client import HttpClient, client_context
 from kactors.transport.http.messages import Header, MalformedMessage, Request, Response
-from kactors.transport.http.server import Exchange
-from kactors.transport.streams import StreamError
+from kactors.transport.http.server import Exchange, Send
+from kactors.transport.streams import StreamBroken, StreamError
 
 # Links in the answers of proxied servers, which must lead through the proxy again.
 #
@@ -178,7 +181,8 @@ class _Page(HTMLParser):
 #: Headers that are about one connection alone.
 _OF_CONNECTION: Final = frozenset(
     (b"connection", b"keep-alive", b"proxy-authenticate", b"proxy-authorization", b"te",
-     b"trailer", b"transfer-encoding", b"upgrade", b"host", b"content-length", b"authorization")
+     b"trailer", b"transfer-encoding", b"upgrade", b"host", b"content-length", b"authorization",
+     b"expect")
 )  # fmt: skip
 
 
@@ -191,6 +195,9 @@ _OF_ANSWER: Final = frozenset(
     (b"content-type", b"date", b"access-control-allow-credentials", b"access-control-allow-headers",
      b"access-control-allow-methods", b"access-control-allow-origin")
 )  # fmt: skip
+
+
+_NO_REDIRECTS: Final = b"the backend attempted to redirect this request, which is not permitted"
 
 
 async def proxied(
@@ -224,14 +231,7 @@ async def proxied(
     network = PodNetwork(actor, new_session, kubelet, pod_location["uid"])
     tls = client_context(verify=False) if pod_location.get("tls") else None
     client = HttpClient(network, "localhost", pod_location["port"], tls=tls)
-    forwarded = list(request.values(b"x-forwarded-for"))
-    if isinstance(exchange, Exchange):
-        forwarded.append(exchange.stream.peer.rpartition(":")[0].strip("[]"))
-    headers = [
-        *(header for header in request.headers if header[0] not in _OF_CONNECTION | _FORWARDED),
-        (b"x-forwarded-for", ", ".join(forwarded).encode("latin-1", "replace")),
-        (b"x-forwarded-uri", (prefix + target.partition("?")[0]).encode("latin-1", "replace")),
-    ]
+    headers = forwarded_headers(exchange, prefix + target.partition("?")[0])
     try:
         answer = await client.request(request.method, target, headers=headers, body=request.body)
     except (StreamError, MalformedMessage, RequestError, TooSlowError) as problem:
@@ -239,6 +239,48 @@ async def proxied(
     finally:
         await client.aclose()
     return _passed_on(answer, ProxyLinks(prefix, (request.header(b"host"),)))
+
+
+def forwarded_headers(exchange: Exchange | Request, path: str) -> tuple[Header, ...]:
+    """Return the headers of a request for the server behind a proxy; see `proxied`."""
+    request = exchange if isinstance(exchange, Request) else exchange.request
+    forwarded = list(request.values(b"x-forwarded-for"))
+    if isinstance(exchange, Exchange):
+        forwarded.append(exchange.stream.peer.rpartition(":")[0].strip("[]"))
+    named = ",".join(request.values(b"connection")).lower().replace(" ", "").split(",")
+    left_out = _OF_CONNECTION | _FORWARDED | {name.encode("latin-1") for name in named}
+    return (
+        *(header for header in request.headers if header[0] not in left_out),
+        (b"x-forwarded-for", ", ".join(forwarded).encode("latin-1", "replace")),
+        (b"x-forwarded-uri", path.encode("latin-1", "replace")),
+    )
+
+
+async def relay(
+    exchange: Exchange, head: ApiResponse, parts: StreamReader[ApiResponse]
+) -> Response | None:
+    """Send the answer of an extension server as it arrives; see `ExtensionRequest`."""
+    received = dict(head.headers)
+    if 300 <= head.code < 400 and received.get("location"):
+        return Response(502, _NO_REDIRECTS, TEXT)
+    left_out = (_OF_CONNECTION | _OF_ANSWER) - {b"content-type"}
+    if head.code in {204, 304} or (
+        "content-length" in received and "transfer-encoding" not in received
+    ):
+        left_out -= {b"content-length"}
+        exchange.request = attrs.evolve(exchange.request, chunks=False)
+
+    async def produce(send: Send) -> None:
+        async for part in parts:
+            if part.code != 200:
+                raise StreamBroken("the extension server has not finished its answer")
+            await send(part.body)
+
+    headers = [(name.encode(), text.encode("latin-1")) for name, text in head.headers]
+    await exchange.respond(
+        head.code, [pair for pair in headers if pair[0] not in left_out], produce
+    )
+    return None
 
 
 def _passed_on(answer: Response, links: ProxyLinks) -> Response:
