@@ -9,6 +9,7 @@ from kactors.scheduler.effects import WriteObject
 from tests.scheduler.making import node, pod
 from tests.scheduler.plugins.test_dynamic_resources import (
     DRIVER,
+    SHARED,
     SIZE,
     device,
     first,
@@ -210,3 +211,32 @@ def test_a_recreated_pod_keeps_its_device_when_the_claim_of_its_predecessor_goes
     core.object_changed("ResourceClaim", released, None)
 
     assert schedule(core, "other", "d") is None
+
+
+def test_a_device_with_admin_access_is_not_given_to_the_same_pod_again():
+    claim = wish("c", request("r", adminAccess=True), request("s"))
+
+    assert devices_of(binding_of(claim, offer("a", device("0"), device("1")))) == "01"
+
+
+def test_no_selector_is_asked_about_a_device_that_the_pod_has_taken():
+    claim = wish("c", request("r"), request("s", f"{SIZE} == 1"))
+
+    assert devices_of(binding_of(claim, offer("a", device("0"), device("1", size=1)))) == "01"
+
+
+def test_a_broken_constraint_of_all_devices_is_an_error_despite_alternatives():
+    rules = [{"matchAttribute": f"{DRIVER}/size"}]
+    claim = wish("c", first({"allocationMode": "All"}, {}), constraints=rules)
+
+    assert binding_of(claim, offer("a", device("0"), device("1", size=1))) is None
+
+
+def test_all_devices_are_those_that_have_the_capacity_left():
+    full = taken(wish("other"), "a", "0")
+    (result,) = full["status"]["allocation"]["devices"]["results"]
+    result |= {"shareID": "s", "consumedCapacity": {"memory": "10Gi"}}
+    claim = wish("c", request(allocationMode="All"))
+    slices = offer("a", SHARED, device("1"))
+
+    assert devices_of(binding_of(claim, slices, others=[("ResourceClaim", full)])) == "1"

@@ -56,6 +56,7 @@ class Chosen:
 class _Wanted:
     """A device request, or one of its alternatives."""
 
+    claim: str
     name: str
     parent: str
     spec: Object
@@ -115,7 +116,7 @@ class Allocator:
         ]
         for claim, alternatives in zip(claims, wanted, strict=True):
             _check_count(claim, alternatives)
-        rules = [claim["spec"]["devices"].get("constraints") or () for claim in claims]
+        rules = [field(claim, "spec", "devices", "constraints") or () for claim in claims]
         allocations: list[list[Chosen]] = [[] for _ in claims]
         return allocations if self._claim(wanted, rules, allocations, 0) else None
 
@@ -156,10 +157,13 @@ class Allocator:
             everything = tuple(
                 device
                 for _, device in self._devices
-                if selected(device, selectors) and _is_large_enough(device, spec)
+                if selected(device, selectors)
+                and _is_large_enough(device, spec)
+                and (device.capacity is None or self._share(spec, device) is not None)
             )
             count = len(everything)
         return _Wanted(
+            claim=key_of(claim),
             name=spec["name"] if alternative else name,
             parent=name if alternative else "",
             spec=spec,
@@ -206,8 +210,9 @@ class Allocator:
         if wanted.everything is not None:
             device = wanted.everything[len(wanted.everything) - missing]
             pool = next(pool for pool, candidate in self._devices if candidate is device)
-            chosen = self._take(wanted, pool, device, allocation, rules)
-            if chosen is None:
+            if not self._is_free(wanted, device, allocation):
+                return False
+            if self._take(wanted, pool, device, allocation, rules) is None:
                 return False
             if self._devices_of(wanted, missing - 1, 0, allocation, rules, then):
                 return True
@@ -219,7 +224,7 @@ class Allocator:
             # What is not shared and has no counters is as good as any of its kind.
             alike = not device.consumes and device.capacity is None and not device.taints
             kind = device.kind
-            if alike and kind in hopeless:
+            if (alike and kind in hopeless) or not self._is_free(wanted, device, allocation):
                 continue
             if not selected(device, wanted.selectors):
                 hopeless.add(kind)
@@ -240,6 +245,14 @@ class Allocator:
                 hopeless.add(kind)
         return False
 
+    def _is_free(self, wanted: _Wanted, device: Device, allocation: Sequence[Chosen]) -> bool:
+        """Return whether a request may have a device, as far as its other users are concerned."""
+        if device.capacity is not None:
+            return True
+        if wanted.spec.get("adminAccess"):
+            return all(other.device is not device for other in allocation)
+        return not (device.id in self._taken or self._inventory.in_use(device.id))
+
     def _take(
         self,
         wanted: _Wanted,
@@ -248,34 +261,38 @@ class Allocator:
         allocation: list[Chosen],
         rules: Sequence[Object],
     ) -> Chosen | None:
-        """Allocate a device; return None if it is in use, or if a constraint forbids it."""
+        """Allocate a free device; return None if it does not fit, or a constraint forbids it.
+
+        Raises:
+            AllocationError: a constraint forbids it, and the request is for all devices.
+        """
         admin = bool(wanted.spec.get("adminAccess"))
         tolerations = wanted.spec.get("tolerations") or ()
         consumed: dict[str, int] | None = None
         if not _is_large_enough(device, wanted.spec):
             return None
-        if admin:
-            if any(other.device is device for other in allocation):
-                return None
-        elif device.capacity is not None:
-            consumed = self._share(wanted, device)
+        if device.capacity is not None:
+            consumed = self._share(wanted.spec, device)
             if consumed is None:
                 return None
-        elif device.id in self._taken or self._inventory.in_use(device.id):
-            return None
         if find_untolerated(device.taints, tolerations) is not None:
             return None
         name = f"{wanted.parent}/{wanted.name}" if wanted.parent else wanted.name
         derived = wanted.spec.get("derivedAttributes") or ()
         chosen = Chosen(name, device, admin, consumed, tolerations, derived)
+        draws = self._draws_on_counters(device)
+        if draws and not (self._is_compatible(pool, device) and self._count(pool, device, 1)):
+            return None
         if not all(_keeps(rule, chosen, allocation) for rule in rules):
+            if wanted.everything is not None:
+                raise AllocationError(
+                    f"claim {wanted.claim}, request {wanted.name}: cannot add device "
+                    f"{'/'.join(device.id)} because a claim constraint would not be satisfied"
+                )
+            if draws:
+                self._count(pool, device, -1)
             return None
-        if self._draws_on_counters(device) and not (
-            self._is_compatible(pool, device) and self._count(pool, device, 1)
-        ):
-            return None
-        if not admin:
-            self._taken[device.id] = self._taken.get(device.id, 0) + 1
+        self._taken[device.id] = self._taken.get(device.id, 0) + 1
         if consumed is not None:
             total = self._consumed.setdefault(device.id, self._inventory.consumed(device.id))
             for key, amount in consumed.items():
@@ -285,10 +302,9 @@ class Allocator:
 
     def _release_device(self, pool: Pool, chosen: Chosen) -> None:
         device = chosen.device
-        if not chosen.admin:
-            self._taken[device.id] -= 1
-            if not self._taken[device.id]:
-                del self._taken[device.id]
+        self._taken[device.id] -= 1
+        if not self._taken[device.id]:
+            del self._taken[device.id]
         if self._draws_on_counters(device):
             self._count(pool, device, -1)
         for key, amount in (chosen.consumed or {}).items():
@@ -323,9 +339,9 @@ class Allocator:
             left[counter] = left.get(counter, 0) - sign * amount
         return True
 
-    def _share(self, wanted: _Wanted, device: Device) -> dict[str, int] | None:
+    def _share(self, spec: Object, device: Device) -> dict[str, int] | None:
         """Return the capacity that a request consumes of a shared device; None if too much."""
-        asked = amounts_of(field(wanted.spec, "capacity", "requests", default={}))
+        asked = amounts_of(field(spec, "capacity", "requests", default={}))
         used = self._consumed.get(device.id)
         if used is None:
             used = self._inventory.consumed(device.id)
