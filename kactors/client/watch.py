@@ -8,7 +8,7 @@ from kactors import classes
 from kactors.actors.errors import NoSuchActorError, NotRunningError, RequestError, StreamBrokenError
 from kactors.actors.stream_reader import StreamReader
 from kactors.api.codec import decode
-from kactors.api.errors import from_status
+from kactors.api.errors import ApiError, from_status
 from kactors.api.objects import Object
 from kactors.api.requests import ApiWatch, WatchBatch
 from kactors.client.balancer import MOMENT, Attempt, ReplicaLiveness
@@ -59,6 +59,7 @@ class Watch:
         self._stream: StreamReader[WatchBatch] | None = None
         self._attempt: Attempt | None = None
         self._events: list[WatchEvent] = []
+        self._error: ApiError | None = None
         self._cut = False
 
     async def __aenter__(self) -> Self:
@@ -101,6 +102,8 @@ class Watch:
         assert self._attempt is not None, "it was opened"
         events: list[WatchEvent] = []
         while not events:
+            if self._error is not None:
+                raise self._error
             try:
                 batch = await self._receive(self._stream, self._attempt.liveness)
             except EndOfChannel:
@@ -113,11 +116,11 @@ class Watch:
             self._attempt.connection.received(self._stream.heard_at)
             for change in batch.events:
                 if change.type == ERROR:
-                    # What came before it in the same batch is not handed out: it comes again.
                     error = from_status(decode(change.body))
                     if error.code == 503:
                         self._attempt.failed()
-                    raise error
+                    self._error = error  # the events before it are handed out first
+                    break
                 obj = decode(change.body, change.revision)
                 events.append(_make_event(change.type, obj, change.revision))
         self._on_revision(events[-1].revision)

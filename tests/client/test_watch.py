@@ -4,10 +4,13 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from kactors.actors import System
+from kactors.actors import Actor, Address, StreamWriter, System, World, streams
 from kactors.actors.requester import HostRequester
+from kactors.api.codec import encode
 from kactors.api.errors import Expired
 from kactors.api.meta import name_of, revision_of
+from kactors.api.requests import ApiWatch, WatchBatch
+from kactors.api.requests import WatchEvent as ApiEvent
 from kactors.client.config import ClientConfig
 from kactors.client.errors import WatchBroken
 from kactors.client.rest import Client
@@ -94,3 +97,27 @@ def test_a_watch_that_is_cut_off_says_so() -> None:
 
     with FakeCluster() as cluster:
         run(cluster, work)
+
+
+def test_events_that_arrive_together_with_an_error_come_before_it() -> None:
+    expired = ApiEvent("ERROR", encode(Expired("too old").status()), 0)
+    batch = WatchBatch((ApiEvent("ADDED", encode(pod("a")), 7), expired))
+
+    class Replica(Actor):
+        @streams
+        async def on_watch(self, _: ApiWatch, out: StreamWriter[WatchBatch]) -> None:
+            await out.send(batch)
+
+    async def main(system: System) -> None:
+        config = ClientConfig(replicas=(Address("a", "apiserver"),))
+        pods = Client.connect(HostRequester(system), config).resource("pods")
+        async with pods.watch(revision=1) as watch:
+            assert name_of((await anext(watch)).object) == "a"
+            with pytest.raises(Expired):
+                await anext(watch)
+
+    with World(1) as world:
+        world.add_host("a").deploy(Replica, "apiserver")
+        world.add_host("c")
+        world.run_for(1)
+        world.call("c", main)
