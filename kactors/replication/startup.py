@@ -6,7 +6,8 @@ replicas tell the cases apart without a flag that somebody could set wrongly.
 
 Each empty disk gets a random number. A replica *founds* the group when all first members have
 answered, and each either has an empty disk or has founded the group with this very disk. So no log
-in the group is older than this disk, and no earlier disk of this host can have voted in it. If any
+in the group is older than this disk, and no earlier disk of this host can have voted in it. One
+member that has founded the group with this disk is enough, since it has heard from all. If any
 member has a log that began without this disk, the replica *joins* instead: it asks the group for
 its ID, and the leader lets it vote once it has caught up.
 
@@ -82,7 +83,7 @@ class Startup:
         await self._save(founding)
         if founding.disk:
             if not founding.founders and self._actor.host.name in self._hosts:
-                founding = evolve(founding, hosts=self._hosts, founders=await self._find_founders())
+                founding = await self._find_founders(founding)
                 await self._save(founding)
             await (self._found(founding) if founding.founders else self._join())
             await self._save(evolve(founding, disk=0))
@@ -170,14 +171,16 @@ class Startup:
 
     # Founding ---------------------------------------------------------------------------------
 
-    async def _find_founders(self) -> tuple[int, ...]:
-        """Return the disks with which to found the group; nothing if this replica must join."""
-        assert self.founding is not None, "the disk has its number"
+    async def _find_founders(self, own: Founding) -> Founding:
+        """Return ``own`` with the disks that found the group; with none if it must join."""
         me = self._actor.host.name
         while True:
-            answers = {me: self.founding, **await self._ask_others()}
-            if any(_excludes(answer, me, self.founding.disk) for answer in answers.values()):
-                return ()
+            answers = {me: own, **await self._ask_others()}
+            if any(_excludes(answer, me, own.disk) for answer in answers.values()):
+                return own
+            for host in sorted(answers):
+                if answers[host].founders:
+                    return evolve(answers[host], disk=own.disk)
             silent = [host for host in self._hosts if host not in answers]
             differing = [host for host in sorted(answers) if answers[host].hosts != self._hosts]
             if differing:
@@ -191,8 +194,7 @@ class Startup:
                     "did not answer"
                 )
             else:
-                founded = [answers[host].founders for host in self._hosts if answers[host].founders]
-                return founded[0] if founded else tuple(answers[host].disk for host in self._hosts)
+                return evolve(own, founders=tuple(answers[host].disk for host in self._hosts))
             await sleep(_PAUSE_SECONDS)
 
     async def _ask_others(self) -> Mapping[str, Founding]:

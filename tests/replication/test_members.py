@@ -2,6 +2,7 @@
 
 from contextlib import ExitStack
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -290,3 +291,21 @@ def test_a_replica_that_has_lost_only_its_log_joins_but_founds_no_group() -> Non
     assert three.replicas["a"].machine.lines == ["line"]
     with pytest.raises(ClusterUnavailable, match="its disk has no log"):
         alone.query(timeout=1)
+
+
+def test_a_first_member_that_missed_the_founding_needs_only_one_founder() -> None:
+    group = Group()
+
+    def founding_of(host: str) -> Any:
+        startup = getattr(group.replicas.get(host), "_startup", None)
+        return startup and startup.founding
+
+    assert group.world.run_until(
+        lambda: any(founding_of(host) and founding_of(host).founders for host in HOSTS), timeout=5
+    )
+    late = next(host for host in HOSTS if not founding_of(host).founders)
+    group.world.crash(late)
+    assert group.apply("first") == 0
+    group.world.crash(next(host for host in HOSTS if host != late))
+    group.restart(late)
+    assert group.apply("second") == 1
