@@ -81,13 +81,14 @@ def test_members_that_apply_the_same_are_the_same(seed: int) -> None:
     assert b"".join(dump(one)) == b"".join(dump(other))
 
 
-def test_the_minimum_time_to_live_is_configured() -> None:
-    store = Store(ttl_min=10)
+def test_a_lease_of_one_second_is_not_extended() -> None:
+    """The minimum depends on the election timeout, so the member that proposes it applies that."""
+    store = Store()
 
-    store.apply(1, 1, LeaseGrant(3, 1))
+    store.apply(1, 1, LeaseGrant(1, 1))
     store.apply(2, 1, LeaseGrant(30, 2))
 
-    assert [lease.ttl for lease in store.lessor] == [10, 30]
+    assert [lease.ttl for lease in store.lessor] == [1, 30]
 
 
 def test_headers_name_the_member_and_the_term() -> None:

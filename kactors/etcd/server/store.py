@@ -91,9 +91,6 @@ Answer: TypeAlias = (
 #: Written when revisions are skipped.
 REVISION_KEY: Final = b"kactors/revision"
 
-#: etcd's minimum with its default ticks: one and a half election timeouts, in whole seconds.
-DEFAULT_TTL_MIN = 2
-
 
 class Store:
     """The replicated state of one member.
@@ -101,7 +98,6 @@ class Store:
     Attributes:
         cluster_id: the cluster ID in response headers.
         member_id: the member ID in response headers.
-        ttl_min: the minimum time to live of leases in seconds; must be the same on every member.
         applied_index: the index of the last applied entry.
         applied_term: the term of that entry.
         lessor: the leases.
@@ -115,12 +111,10 @@ class Store:
         *,
         cluster_id: int = 0,
         member_id: int = 0,
-        ttl_min: int = DEFAULT_TTL_MIN,
         watch_limits: WatchLimits | None = None,
     ) -> None:
         self.cluster_id = cluster_id
         self.member_id = member_id
-        self.ttl_min = ttl_min
         self.applied_index = 0
         self.applied_term = 0
         self.mvcc = Mvcc()
@@ -218,7 +212,7 @@ class Store:
         return CompactResponse(self.header(self.mvcc.revision))
 
     def _apply_lease_grant(self, command: LeaseGrant) -> LeaseGrantResponse:
-        lease = self.lessor.grant(command.id, max(command.ttl, self.ttl_min))
+        lease = self.lessor.grant(command.id, max(command.ttl, 1))
         return LeaseGrantResponse(self.header(self.mvcc.revision), lease.id, lease.ttl)
 
     def _apply_lease_revoke(self, command: LeaseRevoke) -> LeaseRevokeResponse:
