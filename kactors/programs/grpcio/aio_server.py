@@ -48,6 +48,19 @@ def _check_type(name: str, value: object, kind: type) -> None:
 class _ServicerContext:
     """The context of an asynchronous handler; see `grpc.aio.ServicerContext`."""
 
+    # Like the originals, which are written in C, these classes take no further attributes.
+    __slots__ = (
+        "_abortion",
+        "_call",
+        "_callbacks",
+        "_code",
+        "_details",
+        "_handler",
+        "_loop",
+        "_stopped",
+        "_trailers",
+    )
+
     def __init__(self, loop: Loop, call: ServerCall, stopped: asyncio.Future[None]) -> None:
         self._loop, self._call, self._stopped = loop, call, stopped
         self._handler: Any = None
@@ -181,6 +194,8 @@ class _ServicerContext:
 class _SyncServicerContext:
     """The context of a handler that runs in the server's pool of threads."""
 
+    __slots__ = ("_callbacks", "_context", "_has_yielded")
+
     def __init__(self, context: _ServicerContext) -> None:
         self._context = context
         self._callbacks: list[Callable[[], None]] = []
@@ -224,16 +239,25 @@ class _SyncServicerContext:
             yield response
 
 
-class _Requests(AsyncIterator[Any]):
-    """The requests of a call."""
+class _MessageReceiver:
+    """The requests of a call; as in the original a generator, which an error in a wait ends."""
+
+    __slots__ = ("_context", "_generator")
 
     def __init__(self, context: _ServicerContext) -> None:
         self._context = context
+        self._generator: AsyncIterator[Any] | None = None
+
+    async def _receive(self) -> AsyncIterator[Any]:
+        while (request := await self._context.read()) is not cygrpc.EOF:
+            yield request
+
+    def __aiter__(self) -> AsyncIterator[Any]:
+        self._generator = self._generator or self._receive()
+        return self._generator
 
     async def __anext__(self) -> Any:
-        if (request := await self._context.read()) is cygrpc.EOF:
-            raise StopAsyncIteration
-        return request
+        return await anext(aiter(self))
 
 
 class AioServer:
@@ -373,7 +397,7 @@ class AioServer:
         handler = context._handler
         streams = bool(handler.response_streaming)
         function = getattr(handler, _KINDS[bool(handler.request_streaming)][streams])
-        request = _Requests(context) if handler.request_streaming else await context.read()
+        request = _MessageReceiver(context) if handler.request_streaming else await context.read()
         if request is cygrpc.EOF:
             return
         response = None
@@ -392,7 +416,7 @@ class AioServer:
 
     async def _run_in_pool(self, function: Any, request: Any, context: _ServicerContext) -> Any:
         blocking = _SyncServicerContext(context)
-        requests = blocking._requests() if isinstance(request, _Requests) else request
+        requests = blocking._requests() if isinstance(request, _MessageReceiver) else request
         if context._handler.response_streaming:
             # As in the original, only the iteration is in the pool, and no callback is called.
             stream = blocking._responses(function(requests, blocking))

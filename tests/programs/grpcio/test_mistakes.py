@@ -281,3 +281,26 @@ def test_a_wrong_abort_ends_its_call(ask):
 def test_long_details_arrive_with_a_warning(world, ask):
     assert ask(lambda _, context: context.abort(ABORTED, "x" * 9000)).count("x") == 9000
     assert "8 KiB" in str(world.simulation.limits_met)
+
+
+def test_a_context_takes_no_attributes(ask):
+    async def handler(_, context):
+        context.user = "someone"
+
+    assert "no attribute 'user'" in ask(handler)
+    assert "no attribute 'user'" in ask(lambda _, context: setattr(context, "user", "someone"))
+
+
+def test_a_cancelled_wait_ends_the_iterator_of_requests(ask):
+    async def requests():
+        await asyncio.sleep(1)
+        yield b"late"
+
+    async def handler(stream, _):
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(anext(stream), 0.3)
+        rest = [request async for request in stream]
+        await aiter(stream).aclose()
+        return b"%d" % len(rest)
+
+    assert ask(handler, lambda stub, _: stub(requests()), "stream_unary") == b"0"
