@@ -704,3 +704,23 @@ def test_two_programs_of_a_host_cannot_have_different_files_at_one_path() -> Non
 
     with pytest.warns(UntestedWarning, match="are given different files at /etc/shop"):
         run_both()
+
+
+def test_a_synced_named_pipe_is_still_one_after_a_power_failure() -> None:
+    seen: list[bool] = []
+
+    def main() -> None:
+        if not seen:
+            os.mkfifo("control")
+            os.link("control", "other")
+            os.sync()
+        seen.append(Path("control").is_fifo() and Path("other").is_fifo())
+
+    with World(1) as world:
+        host = world.add_host("a")
+        host.run_program(main)
+        world.run_for(1)
+        world.crash("a")
+        host.machine.restart()
+        world.run_for(1)
+    assert seen == [True, True]

@@ -117,7 +117,7 @@ class HostFiles:
         self._base = self._root = ""
         self._own: set[str] = set()
         self._links: set[Content] = set()
-        self._sockets: set[Content] = set()
+        self._special: dict[Content, Callable[[str], None]] = {}  # how each is created
         self._by_inode: dict[tuple[int, int], Content] = {}
         self._about: dict[Content | str, os.stat_result] = {}
         self._unobserved: dict[str, None] = {}
@@ -442,7 +442,9 @@ class HostFiles:
         if content is None and not stat.S_ISDIR(about.st_mode):
             content = self._by_inode[about.st_dev, about.st_ino] = Content()
             if stat.S_ISSOCK(about.st_mode):
-                self._sockets.add(content)
+                self._special[content] = create_socket_file
+            elif stat.S_ISFIFO(about.st_mode):
+                self._special[content] = os.mkfifo
             elif stat.S_ISLNK(about.st_mode):
                 self._links.add(content)
                 content.write(0, os.fsencode(os.readlink(self._root + path)))
@@ -586,8 +588,8 @@ class HostFiles:
                 os.link(built[content], real)
             else:
                 built[content] = real
-                if content in self._sockets:  # servers replace only a file of that kind
-                    create_socket_file(real)
+                if content in self._special:
+                    self._special[content](real)
                 else:
                     write_bytes(real, content.cache)
                 now = os.stat(real)
