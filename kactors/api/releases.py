@@ -22,8 +22,17 @@ from kactors.api.resource import Resource
 #: The first release without Deployments in ``extensions/v1beta1``.
 OLDEST_MINOR: Final = 16
 DEFAULT_RELEASE: Final = f"1.{MINOR}"
-_FIRST_WITH_WARNINGS: Final = 19
-_DEPRECATED_SINCE: Final = re.compile(r"deprecated (?:in|since) v1\.([0-9]{1,3})")
+FIRST_WITH_WARNINGS: Final = 19
+_DEPRECATED_SINCE: Final = re.compile(r"deprecated (?:in|since) v1\.([0-9]{1,3})(?:[+,;]|$)")
+#: The releases of deprecations whose warnings name none.
+_DEPRECATIONS: Final = {
+    "topology-aware-hints is deprecated": 27,
+    "FQDN endpoints are deprecated": 27,
+    '"PreferClose" is deprecated': 35,
+    "externalIPs is deprecated": 36,
+}
+#: Fields of `FIELDS_SINCE` for which zero is the default.
+_ZERO_BY_DEFAULT: Final = ("minReadySeconds", "maxSurge")
 
 #: The release that introduced a stable version, or one resource of it, if that was after 1.16.
 _STABLE_SINCE: Final = {
@@ -131,7 +140,7 @@ def internal_registry(minor: int) -> Registry:
         return REGISTRY
     from kactors.api.kinds.removed import REMOVED_VERSIONS
 
-    warns = minor >= _FIRST_WITH_WARNINGS
+    warns = minor >= FIRST_WITH_WARNINGS
     removed = [
         attrs.evolve(version.resource, deprecated=version.warning_in(minor))
         if warns and minor >= version.deprecated
@@ -181,15 +190,18 @@ def later_fields(resource: str, obj: Object, minor: int) -> Iterator[tuple[str, 
 
 
 def _is_set(value: object, keys: list[str]) -> bool:
-    if isinstance(value, list) and keys:
+    if isinstance(value, list):
         return any(_is_set(item, keys) for item in value)
-    if not keys:
-        return bool(value)
-    return isinstance(value, dict) and _is_set(value.get(keys[0]), keys[1:])
+    if not isinstance(value, dict):
+        return False
+    inner = value.get(keys[0])
+    if len(keys) > 1:
+        return _is_set(inner, keys[1:])
+    return bool(inner) or (isinstance(inner, int) and keys[0] not in _ZERO_BY_DEFAULT)
 
 
 def warnings_in(minor: int, warnings: Iterable[str]) -> tuple[str, ...]:
-    """Return the warnings that a release would send, of those that today's rules give.
+    """Return the warnings that a release would send, of those that today's built-in rules give.
 
     Example:
         >>> warnings_in(32, ["v1 Endpoints is deprecated in v1.33+", "unknown field"])
@@ -197,8 +209,9 @@ def warnings_in(minor: int, warnings: Iterable[str]) -> tuple[str, ...]:
     """
 
     def is_sent(warning: str) -> bool:
-        match = _DEPRECATED_SINCE.search(warning)
-        return minor >= max(_FIRST_WITH_WARNINGS, int(match[1]) if match else 0)
+        since = _DEPRECATED_SINCE.findall(warning)
+        since += [release for text, release in _DEPRECATIONS.items() if text in warning]
+        return minor >= max([FIRST_WITH_WARNINGS, *map(int, since)])
 
     return tuple(filter(is_sent, warnings))
 

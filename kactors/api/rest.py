@@ -16,6 +16,7 @@ from kactors.api.field_errors import FieldError
 from kactors.api.meta import name_of
 from kactors.api.names import generate_name
 from kactors.api.objects import Object, deep_copy, take_field
+from kactors.api.releases import warnings_in
 from kactors.api.resource import Resource
 from kactors.api.schema.notation import in_notation_of
 from kactors.api.schema.types import fill_written
@@ -85,10 +86,10 @@ def before_create(resource: Resource, obj: Object, *, is_valid: bool = False) ->
         if not is_valid:
             _raise_if_invalid(resource, obj, resource.strategy.validate)
     except Invalid as refusal:
-        refusal.warnings = tuple(early)
+        refusal.warnings = warnings_in(resource.minor, early)
         raise
     _fill_built_in(resource, obj)
-    return early + resource.strategy.warnings(obj)
+    return list(warnings_in(resource.minor, early + resource.strategy.warnings(obj)))
 
 
 def before_update(
@@ -144,7 +145,8 @@ def before_update(
         _raise_if_invalid(resource, new, strategy.validate_update, old)
     if status or subresource or strategy.has_status:  # the others are still complete
         _fill_built_in(resource, new)
-    return strategy.status_warnings(new) if status else strategy.update_warnings(new, old)
+    warnings = strategy.status_warnings(new) if status else strategy.update_warnings(new, old)
+    return list(warnings_in(resource.minor, warnings))
 
 
 def _keep_system_fields(after: Object, before: Object) -> None:

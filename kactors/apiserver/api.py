@@ -20,6 +20,7 @@ from kactors.api.errors import (
     NotFound,
 )
 from kactors.api.names import is_path_segment_name
+from kactors.api.releases import warnings_in
 from kactors.api.requests import (
     DISCARD,
     WRITE_SECONDS_MAX,
@@ -163,7 +164,9 @@ class Api:
             listener(user, request, response)
         if resource is None or not (warning := resource.strategy.deprecation):
             return response
-        return evolve(response, warnings=(warning, *response.warnings))
+        return evolve(
+            response, warnings=(*warnings_in(resource.minor, [warning]), *response.warnings)
+        )
 
     async def _review(self, user: User, request: ApiRequest) -> ApiResponse:
         """Handle a review that was converted from an older version."""

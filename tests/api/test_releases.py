@@ -6,10 +6,12 @@ from kactors.api.custom.rules import RULES, compile_rules
 from kactors.api.errors import Invalid
 from kactors.api.features import VALIDATED_MINOR
 from kactors.api.objects import deep_copy, field
-from kactors.api.releases import internal_registry, public_registry
+from kactors.api.registry import REGISTRY
+from kactors.api.releases import internal_registry, later_fields, public_registry, warnings_in
 from kactors.api.rest import before_update
 from tests.api.kinds.objects import created
 
+HINTS = "service.kubernetes.io/topology-aware-hints"
 OWNER = {"apiVersion": "v1", "kind": "Pod", "name": "p"}
 QUEUE = {
     "type": "External",
@@ -195,3 +197,32 @@ def test_init_containers_can_be_resized_from_1_36_on():
     before_update(internal_registry(36).by_name("Pod"), deep_copy(new), old, subresource="resize")
     with pytest.raises(Invalid, match="non-sidecar init containers are immutable"):
         before_update(internal_registry(35).by_name("Pod"), new, old, subresource="resize")
+
+
+@pytest.mark.parametrize(
+    ("resource", "spec", "is_used"),
+    [
+        ("pods", {"hostUsers": False}, True),
+        ("jobs", {"backoffLimitPerIndex": 0}, True),
+        ("jobs", {"ttlSecondsAfterFinished": 0}, True),
+        ("pods", {"resources": {}, "schedulingGates": [], "hostUsers": None}, False),
+        ("statefulsets", {"minReadySeconds": 0}, False),
+        ("daemonsets", {"updateStrategy": {"rollingUpdate": {"maxSurge": 0}}}, False),
+    ],
+)
+def test_false_and_zero_use_a_later_field_unless_they_are_its_default(resource, spec, is_used):
+    assert any(later_fields(resource, {"spec": spec}, 20)) == is_used
+
+
+@pytest.mark.parametrize(
+    ("kind", "changes", "since"),
+    [
+        ("Service", [("spec.externalIPs", ["10.0.0.1"])], 36),
+        ("Service", [("spec.trafficDistribution", "PreferClose")], 35),
+        ("Service", [("metadata.annotations", {HINTS: "auto"})], 27),
+        ("EndpointSlice", [("addressType", "FQDN"), ("endpoints", [])], 27),
+    ],
+)
+def test_a_release_does_not_warn_of_later_deprecations(kind, changes, since):
+    (warning,) = REGISTRY.by_name(kind).strategy.warnings(created(kind, *changes))
+    assert (warnings_in(since - 1, [warning]), warnings_in(since, [warning])) == ((), (warning,))

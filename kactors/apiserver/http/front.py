@@ -23,7 +23,7 @@ from kactors.api.errors import (
 from kactors.api.features import enabled
 from kactors.api.meta import name_of
 from kactors.api.registry import REGISTRY
-from kactors.api.releases import warnings_in
+from kactors.api.releases import FIRST_WITH_WARNINGS
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch, Origin
 from kactors.api.resource import Resource
 from kactors.api.times import parse_duration
@@ -308,7 +308,7 @@ class HttpFront(Actor):
         if verb in _WRITES and _BEHAVIOUR in answer.body:
             warnings += [text for _, text in annotation_problems(decode(answer.body))]
         if warnings or answer.warnings:
-            sent = warnings_in(self.config.minor, answer.warnings)
+            sent = answer.warnings if self.config.minor >= FIRST_WITH_WARNINGS else ()
             answer = evolve(answer, warnings=(*warnings, *sent))
         # The apiserver splits a long list to bound its messages, but this client asked for no
         # pages.
