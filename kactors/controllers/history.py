@@ -23,11 +23,13 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, deep_copy, field, replaced
 from kactors.api.schema.conform import conform
+from kactors.api.schema.types import fill_written
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import GroupVersionResource
 
 REVISIONS: Final = GroupVersionResource("apps", "v1", "controllerrevisions")
 HASH_LABEL: Final = "controller-revision-hash"
+_TEMPLATE: Final = "core.v1.PodTemplateSpec"
 
 
 #: The label of StatefulSet revisions; those of DaemonSets use the label of their pods.
@@ -59,9 +61,11 @@ def _data(owner: Object) -> Object:
 
 
 def template_of(revision: Object) -> Object:
-    """Return the pod template in a revision."""
-    template: Object = revision["data"]["spec"]["template"]
-    return {key: value for key, value in template.items() if key != "$patch"}
+    """Return the pod template in a revision; empty if its data, which may be anything, has none."""
+    try:
+        return conform(_TEMPLATE, field(revision, "data", "spec", "template")).obj
+    except ApiError:
+        return {}
 
 
 def revision_hash(revision: Object) -> str:
@@ -218,8 +222,9 @@ def same_template(template: Object, other: Object) -> bool:
 
 def _as_stored_now(template: Object) -> Object:
     try:
-        defaulted: Object = deep_copy(conform("core.v1.PodTemplateSpec", template).obj)
+        defaulted: Object = deep_copy(conform(_TEMPLATE, template).obj)
     except ApiError:
         return template
     default_template({"template": defaulted})
+    fill_written(_TEMPLATE, defaulted)
     return defaulted

@@ -124,7 +124,7 @@ class CronJobController(ObjectController):
         there = {uid_of(job) for job in jobs}
         fetched = []
         for reference in field(cron_job, "status", "active", default=()):
-            if reference["uid"] in there:
+            if reference.get("uid") in there or "name" not in reference:
                 continue
             try:
                 job = await self.client.resource("jobs").get(
@@ -132,7 +132,7 @@ class CronJobController(ObjectController):
                 )
             except NotFound:
                 continue
-            if uid_of(job) == reference["uid"]:
+            if uid_of(job) == reference.get("uid"):
                 fetched.append(job)
         return fetched
 

@@ -138,7 +138,7 @@ def plan(cron_job: Object, schedule: "CronSchedule", jobs: Sequence[Object], now
         quiet = attrs.evolve(quiet, notes=(*quiet.notes, note))
 
     job = job_of(cron_job, due)
-    started = [reference["name"] for reference in quiet.status.get("active", ())]
+    started = [reference.get("name", "") for reference in quiet.status.get("active", ())]
     last = field(cron_job, "status", "lastScheduleTime")
     if name_of(job) in started or (last and parse_time(last) == due):
         return quiet
@@ -149,7 +149,7 @@ def plan(cron_job: Object, schedule: "CronSchedule", jobs: Sequence[Object], now
         )
         return attrs.evolve(quiet, notes=(*quiet.notes, Note(NORMAL, "JobAlreadyActive", message)))
     if policy == "Replace" and started:
-        active = {reference["uid"] for reference in quiet.status["active"]}
+        active = {reference.get("uid", "") for reference in quiet.status["active"]}
         replaced = tuple(job for job in jobs if uid_of(job) in active)
         status = {key: value for key, value in quiet.status.items() if key != "active"}
         quiet = attrs.evolve(quiet, status=status, delete=(*quiet.delete, *replaced))
@@ -231,16 +231,18 @@ def reference_to(job: Object) -> Object:
 
 def is_unexpected(cron_job: Object, job: Object) -> bool:
     """Return whether a Job runs although the status does not name it."""
-    listed = {reference["uid"] for reference in field(cron_job, "status", "active", default=())}
+    listed = {
+        reference.get("uid", "") for reference in field(cron_job, "status", "active", default=())
+    }
     return uid_of(job) not in listed and not is_finished(job)
 
 
 def _seen(cron_job: Object, jobs: Sequence[Object], deleted: set[str]) -> Iterator[Note]:
     """Yield events about Jobs that have finished, disappeared, or are not in the status."""
     listed = {
-        reference["uid"]: reference["name"]
+        reference.get("uid", ""): reference.get("name", "")
         for reference in field(cron_job, "status", "active", default=())
-        if reference["uid"] not in deleted  # upstream takes these off the list before it looks
+        if reference.get("uid") not in deleted  # upstream takes these off the list before it looks
     }
     for job in jobs:
         known = uid_of(job) in listed
@@ -261,7 +263,9 @@ def _compute_status(cron_job: Object, jobs: Sequence[Object]) -> Object:
     status: Object = {**(cron_job.get("status") or {})}
     running = {uid_of(job) for job in jobs if not is_finished(job)}
     active = [
-        reference for reference in status.pop("active", None) or () if reference["uid"] in running
+        reference
+        for reference in status.pop("active", None) or ()
+        if reference.get("uid", "") in running
     ]
     if active:
         status["active"] = active
