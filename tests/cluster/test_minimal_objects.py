@@ -16,6 +16,7 @@ from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.manifests import ingress_manifests
 from kactors.cluster.topology import NodePool
 from kactors.cluster.traffic import TrafficTarget
+from kactors.faults import At, For, Kill
 from kactors.runtime import sleep
 from kactors.runtime.random import stream
 from tests.api.kinds.objects import NAMES, VALID, changed, sent
@@ -125,6 +126,7 @@ def exercise(cases: Sequence[Case], seed: int) -> tuple[list[str], int]:
     """
     stored: list[Object] = []
     updates: list[tuple[Object, str]] = []
+    failures: list[str] = []
     accepted = 0
     ordered = sorted(cases, key=lambda case: any(gate in case[0].kind for gate in _GATES))
 
@@ -155,7 +157,11 @@ def exercise(cases: Sequence[Case], seed: int) -> tuple[list[str], int]:
         await sleep(20)
         for update in updates:  # now the components have seen the objects, and written their own
             await _write(client, *update)
-        await sleep(50)
+        await sleep(5)
+        failures.extend(_failures(cluster))
+        for host in ("n1", "m1"):  # components start from what they find
+            cluster.world.inject(Kill(host, start=At(0), end=For(1)))
+        await sleep(60)
         for obj in stored:
             resource, metadata = REGISTRY.of_object(obj), obj["metadata"]
             Rows(resource, "v1", "").table([obj], {}, 0)
@@ -178,7 +184,7 @@ def exercise(cases: Sequence[Case], seed: int) -> tuple[list[str], int]:
             if change.kind == "Service":
                 cluster.add_traffic(call(name=f"o{index}"))
         cluster.call(story)
-        return _failures(cluster), accepted
+        return failures + _failures(cluster), accepted
 
 
 def _failures(cluster: SimulatedCluster) -> list[str]:
@@ -214,8 +220,7 @@ def _check(changes: Sequence[Change], seed: int) -> int:
 @pytest.mark.slow
 def test_the_example_of_every_kind_crashes_nothing() -> None:
     """A new kind fails here until it has an example."""
-    # Only a kubelet may request the certificate of a pod.
-    assert _check([_changes(kind)[0] for kind in KINDS], seed=1) == len(KINDS) - 1
+    assert _check([_changes(kind)[0] for kind in KINDS], seed=1) == len(KINDS)
 
 
 @pytest.mark.slow

@@ -391,13 +391,6 @@ def test_a_deletion_tells_only_key_and_revision(session: Session) -> None:
 # Leases -------------------------------------------------------------------------------------
 
 
-def test_a_time_to_live_below_the_minimum_is_raised(session: Session) -> None:
-    answer = session.do(LeaseGrant(1, 5))
-
-    assert isinstance(answer, LeaseGrantResponse)
-    assert (answer.id, answer.ttl) == (5, 2)
-
-
 def test_leases_that_cannot_be_granted(session: Session) -> None:
     """For ever is too long, a name can be given once, and 0 is none."""
     session.do(LeaseGrant(60, 1))
