@@ -12,6 +12,8 @@ from kactors.actors import Actor, Address
 from kactors.api.errors import ApiError
 from kactors.api.objects import Object
 from kactors.apiserver.aggregator import _identity, _parse_watch_event
+from kactors.apiserver.audit.auditor import AuditConfig
+from kactors.apiserver.audit.policy import read_policy
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.http.config import HttpFrontConfig
 from kactors.apiserver.http.front import HttpFront
@@ -157,9 +159,9 @@ class OddTea(Tea):
     swagger: ClassVar[Any] = {"paths": ["/apis"], "definitions": 7}
 
 
-def play(story: Any, server: type[Tea] = Tea) -> None:
+def play(story: Any, server: type[Tea] = Tea, **knobs: Any) -> None:
     """Run ``story(http, api)`` beside a replica and an extension server."""
-    with Cluster() as made:
+    with Cluster(**knobs) as made:
         config = HttpFrontConfig(apiserver=Address("a1", "apiserver"), authority=AUTHORITY)
         made.world.hosts["a1"].deploy(lambda: HttpFront(config), "http")
         made.world.add_host(HOST).deploy(server, "tea")
@@ -485,3 +487,25 @@ def test_a_malformed_event_is_an_error_for_own_clients(event: Any) -> None:
     with pytest.raises(ApiError) as raised:
         _parse_watch_event(json.dumps(event).encode())
     assert raised.value.code == 500
+
+
+def test_a_forwarded_request_is_audited_with_the_status_of_its_answer() -> None:
+    lines: list[bytes] = []
+    policy = b"{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: RequestResponse}]}"
+
+    async def story(http: Http, _api: Any) -> None:
+        answer = await http.send("PUT", f"{LEAVES}/a", b"\xff")
+        assert b"audit-id" in dict(answer.headers)
+        await http.send("GET", f"{LEAVES}?watch=true")
+
+    play(story, OpaqueTea, audit=AuditConfig(read_policy(policy), lines.append))
+    events = [json.loads(line) for line in lines if LEAVES.encode() in line]
+    assert [
+        (event["verb"], event["stage"], event["responseStatus"]["code"])
+        for event in events
+        if "responseStatus" in event
+    ] == [
+        ("update", "ResponseComplete", 418),
+        ("watch", "ResponseStarted", 418),
+        ("watch", "ResponseComplete", 418),
+    ]

@@ -24,7 +24,6 @@ from kactors.etcd.messages import (
     EventType,
     KeyValue,
     LeaseGrant,
-    LeaseGrantResponse,
     LeaseRevoke,
     Operation,
     Put,

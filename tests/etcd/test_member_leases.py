@@ -172,3 +172,10 @@ def test_a_keep_alive_reports_the_end_of_a_lease_only_after_its_keys_are_gone() 
     with Cluster(1) as cluster:
         delay_entries_about_leases(cluster)
         cluster.run(story)
+
+
+@pytest.mark.parametrize(("tick_seconds", "least"), [(0.05, 1), (0.1, 2), (0.2, 3)])
+def test_a_lease_lasts_one_and_a_half_election_timeouts(tick_seconds: float, least: int) -> None:
+    with Cluster(1, seed=1, tick_seconds=tick_seconds) as cluster:
+        cluster.wait_for_leader()
+        assert cluster.run(lambda client: client.grant(1)).ttl == least

@@ -164,15 +164,18 @@ class HttpFront(Actor):
                 answer = await self._read(info.read)
                 if answer.code == _OK and form_of(info.accept) is PLAIN:
                     return stored_object(answer.body, answer.revision)
-            if (forwarded := self._for_extension(exchange, info)) is not None:
+            place, resource = info.place, None
+            if place is not None:
+                resource = await self._custom.find(place.group, place.version, place.resource)
+            if resource is None and (forwarded := self._for_extension(exchange, info)) is not None:
                 async with self.open_stream(self.config.apiserver, forwarded) as parts:
                     async for head in parts:
                         if head.body:
                             return _refused(head, info.accept)
                         return await relay(exchange, head, parts)
-            if info.place is None:
+            if place is None:
                 return await self._others.handle(request, info.segments, info.token)
-            return await self._on_resource(exchange, info.place, info)
+            return await self._on_resource(exchange, place, resource, info)
         except ApiError as problem:
             return refusal(problem, request.header(b"accept"))
         except RequestError as problem:
@@ -239,12 +242,11 @@ class HttpFront(Actor):
         return answer
 
     async def _on_resource(
-        self, exchange: Exchange, target: ResourcePath, info: RequestInfo
+        self, exchange: Exchange, target: ResourcePath, resource: Resource | None, info: RequestInfo
     ) -> Response | None:
         request, query = exchange.request, dict(info.query)
         verb = _verb_of(target, request)
         wall_ns = self.host.clock.wall_ns
-        resource = await self._custom.find(target.group, target.version, target.resource)
         connecting = connect_options(target, request)
         form = form_of(
             info.accept if connecting is None else "",  # the other end chooses its media type

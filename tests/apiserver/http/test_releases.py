@@ -15,7 +15,7 @@ from kactors.apiserver.http.protobuf_answers import encode_protobuf
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.errors import InvalidTopology
 from kactors.runtime import sleep
-from tests.api.kinds.objects import REQUEST, VALID, created
+from tests.api.kinds.objects import REQUEST, VALID, created, sent
 from tests.apiserver.http.fronts import play
 
 JSON = {"content_type": "application/json"}
@@ -250,3 +250,17 @@ def test_endpoints_are_deprecated_from_1_33_on(minor, warns):
         assert (answer.status, b"warning" in dict(answer.headers)) == (200, warns)
 
     play(story, minor=minor)
+
+
+@pytest.mark.slow
+def test_the_warning_of_a_definition_is_sent_whatever_release_it_names():
+    text = "v1 Box is deprecated in v1.35+"
+    changes = ("spec.versions.0.deprecated", True), ("spec.versions.0.deprecationWarning", text)
+
+    async def story(http, api):
+        await api.create(sent("CustomResourceDefinition", *changes))
+        await sleep(2)
+        answer = await http.send("GET", "/apis/example.com/v1/boxes")
+        assert text.encode() in dict(answer.headers)[b"warning"]
+
+    play(story, minor=34)
