@@ -298,15 +298,17 @@ ENDS = {
     ),
     "deleted": (
         fate("db", pod(), delete("db")),
-        "pod db was deleted at 5.0 s by kubernetes-admin",
+        "pod db was deleted at 5.0 s: kubernetes-admin deleted pod db",
+        "the step Delete db began",
         "kubernetes-admin deleted pod db",
     ),
     "scaled down": (
         fate("db-0", database(), scale(0)),
         (
-            "pod db-0 was deleted at 5.0 s by the StatefulSet controller: kubernetes-admin "
-            "changed spec.replicas from 1 to 0 of StatefulSet db"
+            "pod db-0 was deleted at 5.0 s: kubernetes-admin changed spec.replicas from 1 to 0 "
+            "of StatefulSet db"
         ),
+        "the step Scale db to 0 began",
         "kubernetes-admin changed spec.replicas from 1 to 0 of StatefulSet db",
         "the StatefulSet controller deleted pod db-0",
     ),
@@ -325,8 +327,7 @@ ENDS = {
             ),
             index=0,
         ),
-        "pod db-0 was deleted at 8.0 s by the StatefulSet controller",
-        "the StatefulSet controller deleted pod db-0",
+        "pod db-0 failed: its status gives no reason",
     ),
     "created from the old template again and again": (
         fate(
@@ -342,7 +343,10 @@ ENDS = {
             SetImage("db", kind="statefulsets", image="db:2", at_s=5),
             index=-3,
         ),
-        "pod db-0 was deleted at * s by the StatefulSet controller: it was created from the ...",
+        (
+            "pod db-0 was deleted at * s: it was created from the old template, as StatefulSet "
+            "db has no updateStrategy.rollingUpdate"
+        ),
         (
             "it was created from the old template, as StatefulSet db has no "
             "updateStrategy.rollingUpdate"
@@ -357,25 +361,17 @@ ENDS = {
             Scale("web", replicas=2, at_s=6),
             until=16,
         ),
-        (
-            "pod web-* was deleted at * s by the ReplicaSet controller: kubernetes-admin changed "
-            "spec.template.metadata.annotations from nothing to "
-            "{'behaviour.kactors.dev/pull-seconds': '4'} and "
-            "spec.template.spec.containers[web].image from web:1 to web:2 of Deployment web"
-        ),
-        (
-            "kubernetes-admin changed spec.template.metadata.annotations from nothing to "
-            "{'behaviour.kactors.dev/pull-seconds': '4'} and "
-            "spec.template.spec.containers[web].image from web:1 to web:2 of Deployment web"
-        ),
+        "pod web-* was deleted at * s: kubernetes-admin changed ... of Deployment web",
+        "the step SetImage web began",
+        "kubernetes-admin changed ... of Deployment web",
         "the Deployment controller changed spec.replicas from 1 to 0 of ReplicaSet web-*",
         "the ReplicaSet controller deleted pod web-*",
     ),
     "autoscaled at the same time as another": (
         deletions("web", *autoscaled("api", 3), *autoscaled("web", 2), until=20),
         (
-            "pod web-* was deleted at * s by the ReplicaSet controller: HorizontalPodAutoscaler "
-            "web: New size: 1; reason: Current number of replicas above Spec.MaxReplicas"
+            "pod web-* was deleted at * s: HorizontalPodAutoscaler web: New size: 1; reason: "
+            "Current number of replicas above Spec.MaxReplicas"
         ),
         (
             "HorizontalPodAutoscaler web: New size: 1; reason: Current number of replicas above "
@@ -390,19 +386,15 @@ ENDS = {
     ),
     "owner deleted": (
         fate("db-0", database(), delete("db", "statefulsets")),
-        (
-            "pod db-0 was deleted at 5.0 s by the garbage collector: kubernetes-admin deleted "
-            "StatefulSet db"
-        ),
+        "pod db-0 was deleted at 5.0 s: kubernetes-admin deleted StatefulSet db",
+        "the step Delete db began",
         "kubernetes-admin deleted StatefulSet db",
         "the garbage collector deleted pod db-0, as its owner StatefulSet db was gone",
     ),
     "namespace deleted": (
         fate("shop/db", SHOP, pod(namespace="shop"), NO_SHOP, until=15),
-        (
-            "pod shop/db was deleted at * s by the namespace controller: kubernetes-admin deleted "
-            "Namespace shop"
-        ),
+        "pod shop/db was deleted at 10.0 s: kubernetes-admin deleted Namespace shop",
+        "the step Delete shop began",
         "kubernetes-admin deleted Namespace shop",
         "the namespace controller deleted pod shop/db, as namespace shop was being deleted",
     ),
@@ -414,19 +406,19 @@ ENDS = {
             DeletePods("default/db", start=At(5)),
             DeletePods("default/web", start=At(5)),
         ),
-        "pod db was deleted at 5.0 s by a fault: the fault DeletePods('default/db') began",
+        "pod db was deleted at 5.0 s: the fault DeletePods('default/db') began",
         "the fault DeletePods('default/db') began",
         "a fault deleted pod db",
     ),
     "deleted without a record": (
         asked(without_audit, pod(), delete("db")),
-        "pod db was deleted at 5.0 s",
+        "pod db was deleted at 5.0 s: pod db was deleted; there is no record of who deleted it",
         "pod db was deleted; there is no record of who deleted it",
     ),
     "evicted after the node was uncordoned": (
         asked(evicted, pod(), Cordon("n1", at_s=2), Uncordon("n1", at_s=3), until=5),
-        "pod db was evicted at 5.0 s from node n1 by kubernetes-admin",
-        "kubernetes-admin evicted pod db (Eviction API: evicting)",
+        "pod db was evicted at 5.0 s: kubernetes-admin evicted pod db",
+        "kubernetes-admin evicted pod db",
     ),
     "many fields changed": (
         deletions(
@@ -439,13 +431,13 @@ ENDS = {
             ),
         ),
         (
-            "pod web-* was deleted at 5.0 s by the ReplicaSet controller: kubernetes-admin "
-            "changed spec.minReadySeconds from nothing to 1 and spec.replicas from 1 to 0 and 1 "
-            "more fields of Deployment web"
+            "pod web-* was deleted at 5.0 s: kubernetes-admin changed spec.minReadySeconds from "
+            "nothing to 1 and spec.replicas from 1 to 0 and 1 more field of Deployment web"
         ),
+        "the step Patch web began",
         (
             "kubernetes-admin changed spec.minReadySeconds from nothing to 1 and spec.replicas "
-            "from 1 to 0 and 1 more fields of Deployment web"
+            "from 1 to 0 and 1 more field of Deployment web"
         ),
         (
             "the Deployment controller changed spec.minReadySeconds from nothing to 1 and "
@@ -456,10 +448,13 @@ ENDS = {
     "node shut down": (
         asked(shut_down, pod(), until=5),
         (
-            "pod db was ended by the shutdown of the kubelet of n1: Pod was terminated in "
-            "response to imminent node shutdown."
+            "pod db failed: the kubelet of n1 ended pod db: Pod was terminated in response to "
+            "imminent node shutdown"
         ),
-        "Terminated: Pod was terminated in response to imminent node shutdown.",
+        (
+            "the kubelet of n1 ended pod db: Pod was terminated in response to imminent node "
+            "shutdown"
+        ),
     ),
     "evicted, and reported as succeeded": (
         asked(succeeded_at_eviction, pod(), until=3),
@@ -474,8 +469,8 @@ ENDS = {
                 at_s=5,
             ),
         ),
-        "pod db was preempted by the kubelet of n1: Preempted in order to admit critical pod",
-        "Preempting: Preempted in order to admit critical pod",
+        ("pod db failed: the kubelet of n1 ended pod db: Preempted in order to admit critical pod"),
+        "the kubelet of n1 ended pod db: Preempted in order to admit critical pod",
     ),
     "preempted, as was a later pod of its name": (
         fate(
@@ -490,13 +485,15 @@ ENDS = {
             until=15,
         ),
         (
-            "pod db was preempted at 3.0 s on node n1: pod first of priority 1000 needed the "
-            "resources of pod db, which has priority 0"
+            "pod db was preempted at 3.0 s: pod first of priority 1000 needed the resources of "
+            "pod db, which has priority 0"
         ),
+        "the step Apply Pod first began",
         "pod first of priority 1000 needed the resources of pod db, which has priority 0",
+        "the scheduler preempted pod db on node n1",
         (
-            "the scheduler preempted pod db (default-scheduler: preempting to accommodate a "
-            "higher priority pod)"
+            "Change spec.priorityClassName of pod first: do not let it take the resources of "
+            "pods with priority 0"
         ),
     ),
     "namespace deleted for the second time": (
@@ -508,30 +505,28 @@ ENDS = {
             attrs.evolve(NO_SHOP, at_s=20),
             until=30,
         ),
-        "     20.0 s  kubernetes-admin deleted Namespace shop",
+        "          20.0 s  kubernetes-admin deleted Namespace shop",
     ),
     "deleted by a program during the start": (
         asked(by_program, pod(), delete("db")),
-        "pod db was deleted 95.0 s before time 0 by the service account shop/cleaner",
+        (
+            "pod db was deleted 95.0 s before time 0: the service account shop/cleaner deleted "
+            "pod db"
+        ),
         "the service account shop/cleaner deleted pod db",
     ),
     "drained": (
         fate("db", pod(), Drain("n1", at_s=5)),
-        (
-            "pod db was evicted at 5.0 s from node n1 by kubernetes-admin: kubernetes-admin "
-            "cordoned node n1"
-        ),
-        "kubernetes-admin cordoned node n1",
-        "kubernetes-admin evicted pod db (Eviction API: evicting)",
+        "pod db was evicted at 5.0 s: kubernetes-admin evicted pod db",
+        "the step Drain n1 began",
+        "kubernetes-admin evicted pod db",
     ),
     "tainted": (
         fate("db", pod(), taint("broken")),
-        (
-            "pod db was evicted at 5.0 s, as it does not tolerate the taints of node n1: "
-            "kubernetes-admin gave node n1 the taint broken:NoExecute"
-        ),
+        "pod db was evicted at 5.0 s: kubernetes-admin gave node n1 the taint broken:NoExecute",
+        "the step Patch n1 began",
         "kubernetes-admin gave node n1 the taint broken:NoExecute",
-        "the node controller evicted pod db (Taint manager: deleting due to NoExecute taint)",
+        "the node controller evicted pod db, which does not tolerate that",
     ),
     "tainted, and then with a tolerated taint": (
         fate(
@@ -550,12 +545,10 @@ ENDS = {
             taint("broken"),
             taint("broken", "slow", at_s=6),
         ),
-        (
-            "pod db was evicted at * s, as it does not tolerate the taints of node n1: "
-            "kubernetes-admin gave node n1 the taint broken:NoExecute"
-        ),
+        "pod db was evicted at 8.0 s: kubernetes-admin gave node n1 the taint broken:NoExecute",
+        "the step Patch n1 began",
         "kubernetes-admin gave node n1 the taint broken:NoExecute",
-        "the node controller evicted pod db (Taint manager: deleting due to NoExecute taint)",
+        "the node controller evicted pod db, which does not tolerate that",
     ),
     "tainted long after an outage": (
         fate(
@@ -566,11 +559,12 @@ ENDS = {
             until=123,
         ),
         (
-            "pod db was evicted at 120.0 s, as it does not tolerate the taints of node n1: "
-            "kubernetes-admin gave node n1 the taint node.kubernetes.io/out-of-service:NoExecute"
+            "pod db was evicted at 120.0 s: kubernetes-admin gave node n1 the taint "
+            "node.kubernetes.io/out-of-service:NoExecute"
         ),
+        "the step Patch n1 began",
         "kubernetes-admin gave node n1 the taint node.kubernetes.io/out-of-service:NoExecute",
-        "the node controller evicted pod db (Taint manager: deleting due to NoExecute taint)",
+        "the node controller evicted pod db, which does not tolerate that",
     ),
     "node crashed while its clock jumped": (
         fate(
@@ -580,46 +574,46 @@ ENDS = {
             Crash("n1", start=At(5)),
             until=75,
         ),
-        (
-            "pod db was evicted at * s, as it does not tolerate the taints of node n1: the fault "
-            "Crash('n1') began; it stays until its kubelet has confirmed its termination"
-        ),
+        "pod db was evicted at * s: the fault Crash('n1') began",
         "the fault Crash('n1') began",
         "host n1 was down",
-        "node n1 became not ready: Kubelet stopped posting node status.",
+        "node n1 became not ready: Kubelet stopped posting node status",
         "the node controller gave node n1 the taint node.kubernetes.io/unreachable:NoExecute",
-        "the node controller evicted pod db (Taint manager: deleting due to NoExecute taint)",
+        "the node controller evicted pod db, which does not tolerate that",
         (
-            "To do: start node n1 again; if it is permanently lost, delete its Node, or give it "
-            "the taint node.kubernetes.io/out-of-service:NoExecute"
+            "pod db stays until its kubelet has confirmed its end: start node n1 again; if it "
+            "is permanently lost, delete its Node, or give it the taint "
+            "node.kubernetes.io/out-of-service:NoExecute"
         ),
     ),
     "node lost most packets": (
         fate("db", pod(tolerations=HASTY), Loss("n1", "m1", 0.99, **NOW), until=75),
-        (
-            "pod db was evicted at * s, as it does not tolerate the taints of node n1: the fault "
-            "Loss('n1', 'm1', 0.99) lost or delayed packets"
-        ),
-        "the fault Loss('n1', 'm1', 0.99) lost or delayed packets",
-        "node n1 became not ready: Kubelet stopped posting node status.",
+        "pod db was evicted at * s: the fault Loss('n1', 'm1', 0.99) began",
+        "the fault Loss('n1', 'm1', 0.99) began",
+        "packets between n1 and m1 were lost or delayed",
+        "node n1 became not ready: Kubelet stopped posting node status",
         "the node controller gave node n1 the taint node.kubernetes.io/unreachable:NoExecute",
-        "the node controller evicted pod db (Taint manager: deleting due to NoExecute taint)",
+        "the node controller evicted pod db, which does not tolerate that",
     ),
     "node out of service": (
         fate("db", pod(), Crash("n1", start=At(3)), taint(OUT_OF_SERVICE)),
         (
-            "pod db was evicted at 5.0 s, as it does not tolerate the taints of node n1: "
-            "kubernetes-admin gave node n1 the taint node.kubernetes.io/out-of-service:NoExecute; "
-            "it stays until the pod garbage collector finds its node NotReady or gone"
+            "pod db was evicted at 5.0 s: kubernetes-admin gave node n1 the taint "
+            "node.kubernetes.io/out-of-service:NoExecute"
         ),
+        "the step Patch n1 began",
         "kubernetes-admin gave node n1 the taint node.kubernetes.io/out-of-service:NoExecute",
-        "the node controller evicted pod db (Taint manager: deleting due to NoExecute taint)",
+        "the node controller evicted pod db, which does not tolerate that",
+        "the fault Crash('n1') began",
+        "host n1 was down",
+        "pod db stays until the pod garbage collector finds its node NotReady or gone",
     ),
     "node deleted": (
         fate("db", pod(), Crash("n1", start=At(3)), delete("n1", "nodes"), until=75),
-        "pod db was deleted at * s, as its node n1 was gone: kubernetes-admin deleted node n1",
+        "pod db was deleted at * s: kubernetes-admin deleted node n1",
+        "the step Delete n1 began",
         "kubernetes-admin deleted node n1",
-        "the pod garbage collector deleted pod db (PodGC: node no longer exists)",
+        "the pod garbage collector deleted pod db, as its node n1 was gone",
     ),
     "deleted while the master is down": (
         fate(
@@ -628,73 +622,101 @@ ENDS = {
             delete("db", at_s=3),
             Crash("m1", start=At(5)),
         ),
-        "pod db was deleted at 3.0 s by kubernetes-admin",
+        "pod db was deleted at 3.0 s: kubernetes-admin deleted pod db",
+        "the step Delete db began",
         "kubernetes-admin deleted pod db",
     ),
     "preempted": (
         fate("db", URGENT, LOW, Apply((high("high"),), at_s=5)),
         (
-            "pod db was preempted at 5.0 s on node n1: pod high of priority 1000 needed the "
-            "resources of pod db, which has priority 0"
+            "pod db was preempted at 5.0 s: pod high of priority 1000 needed the resources of "
+            "pod db, which has priority 0"
         ),
+        "the step Apply Pod high began",
         "pod high of priority 1000 needed the resources of pod db, which has priority 0",
+        "the scheduler preempted pod db on node n1",
         (
-            "the scheduler preempted pod db (default-scheduler: preempting to accommodate a "
-            "higher priority pod)"
+            "Change spec.priorityClassName of pod high: do not let it take the resources of "
+            "pods with priority 0"
         ),
     ),
     "wrote too much": (
         fate("db", pod(behaviour=WRITES, container=DISK_LIMIT), until=25),
         (
-            "pod db was evicted by the kubelet of n1: Pod ephemeral local storage usage exceeds "
-            "the total limit of containers 100Mi."
+            "pod db failed: the kubelet of n1 ended pod db: Pod ephemeral local storage usage "
+            "exceeds the total limit of containers 100Mi"
         ),
-        ("Evicted: Pod ephemeral local storage usage exceeds the total limit of containers 100Mi."),
-        "To do: raise the limit, or write less",
+        "container db has the behaviour disk-bytes: 200000000",
+        (
+            "the kubelet of n1 ended pod db: Pod ephemeral local storage usage exceeds the "
+            "total limit of containers 100Mi"
+        ),
+        "Change spec.containers[0].resources.limits of pod db: raise the limit, or write less",
     ),
     "full disk": (
         fate("db", pod(), DiskFull("n1", **NOW), until=25),
         (
-            "pod db was evicted by the kubelet of n1: The node was low on resource: "
-            "ephemeral-storage. ..."
+            "pod db failed: the kubelet of n1 ended pod db: The node was low on resource: "
+            "ephemeral-storage. Threshold quantity..."
         ),
-        "Evicted: The node was low on resource: ephemeral-storage. ...",
-        "To do: let the pod request what it uses, or give the node more",
+        "the fault DiskFull('n1') began",
+        "the disk of n1 was full",
+        (
+            "the kubelet of n1 ended pod db: The node was low on resource: ephemeral-storage. "
+            "Threshold quantity..."
+        ),
     ),
     "too big for its node": (
         fate("db", pod(container=requests("300"))),
-        "pod db was refused by the kubelet of n1: Pod was rejected: ...",
-        "OutOfcpu: Pod was rejected: ...",
+        "pod db failed: the kubelet of n1 ended pod db: Pod was rejected: ...",
+        "the kubelet of n1 ended pod db: Pod was rejected: ...",
+        "Change spec.containers[0].resources.requests of pod db: request what the node has",
     ),
     "deadline": (
         fate("db", pod(activeDeadlineSeconds=3)),
         (
-            "pod db ran longer than its activeDeadlineSeconds, says the kubelet of n1: Pod was "
-            "active on the node longer than the specified deadline"
+            "pod db failed: the kubelet of n1 ended pod db: Pod was active on the node longer "
+            "than the specified deadline"
         ),
-        "DeadlineExceeded: Pod was active on the node longer than the specified deadline",
+        (
+            "the kubelet of n1 ended pod db: Pod was active on the node longer than the "
+            "specified deadline"
+        ),
+        "Change spec.activeDeadlineSeconds of pod db: give the pod more time",
     ),
     "exited": (
         fate("db", pod(**EXITS, restartPolicy="Never")),
-        "pod db failed at * s: container db ended with Error, exit code 3",
+        "pod db failed: container db of pod db ended with Error, exit code 3",
+        "container db has the behaviour exit-code: 3",
+        "container db of pod db ended with Error, exit code 3",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/exit-code] of pod db: fix the "
+            "program that this behaviour stands for, or roll it back"
+        ),
     ),
     "init container exited": (
         fate("db", pod(**EXITS, restartPolicy="Never", initContainers=[HELPER])),
-        "pod db failed at * s: container helper ended with Error, exit code 3",
+        "pod db failed: container helper of pod db ended with Error, exit code 3",
+        "container helper has the behaviour exit-code: 3",
+        "container helper of pod db ended with Error, exit code 3",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/exit-code] of pod db: fix the "
+            "program that this behaviour stands for, or roll it back"
+        ),
     ),
     "ready on a crashed node": (
         fate("db", pod(), Crash("n1", start=At(5))),
-        "pod db is ready on n1 by its last status, but host n1 was down (for 7 s so far)",
+        "pod db is ready on n1 by its last status, but host n1 was down",
         "the fault Crash('n1') began",
         "host n1 was down",
+        "pod db stays on n1, whose loss Kubernetes has not noticed yet",
     ),
     "ready on a node that is cut off": (
         fate("db", pod(), Cut("n1", "m1", **NOW)),
-        (
-            "pod db is ready on n1 by its last status, but the fault Cut('n1', 'm1') cut n1 off "
-            "from masters (for 7 s so far)"
-        ),
-        "the fault Cut('n1', 'm1') cut n1 off from masters",
+        "pod db is ready on n1 by its last status, but n1 was cut off from masters",
+        "the fault Cut('n1', 'm1') began",
+        "n1 was cut off from masters",
+        "pod db stays on n1, whose loss Kubernetes has not noticed yet",
     ),
     "ready on a node that loses half its packets": (
         fate("db", pod(), Loss("n1", "m1", 0.5, **NOW)),
@@ -717,29 +739,59 @@ ENDS = {
 RESTARTS = {
     "reboot": (
         restart("db", pod(), Reboot("n1", **BRIEFLY), until=20),
-        "container db of pod db was restarted at * s, as host n1 had been down",
+        "container db of pod db was restarted at * s: the fault Reboot('n1') began",
         "the fault Reboot('n1') began",
         "host n1 was down until 6.0 s",
+        "container db of pod db was lost with its host",
     ),
     "reboot, second container": (
         restart("db", TWO_CONTAINERS, Bounce("n1", **BRIEFLY), until=30),
-        "container helper of pod db was restarted at * s, as host n1 had been down",
+        "container helper of pod db was restarted at * s: the fault Bounce('n1') began",
         "the fault Bounce('n1') began",
         "host n1 was down until 6.0 s",
+        "container helper of pod db was lost with its host",
     ),
     "exit": (
         restart("db", pod(**EXITS)),
-        ("container db of pod db was restarted at * s: container db ended with Error, exit code 3"),
+        (
+            "container db of pod db was restarted at * s: container db has the behaviour "
+            "exit-code: 3"
+        ),
+        "container db has the behaviour exit-code: 3",
+        "container db of pod db ended with Error, exit code 3",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/exit-code] of pod db: fix the "
+            "program that this behaviour stands for, or roll it back"
+        ),
     ),
     "exit of a container that was started after a reboot": (
         restart(
             "db", Bounce("n1", start=At(1), end=For(2)), Apply((pod(**EXITS),), at_s=2), until=16
         ),
-        "container db of pod db was restarted at * s: container db ended with Error, exit code 3",
+        (
+            "container db of pod db was restarted at * s: container db has the behaviour "
+            "exit-code: 3"
+        ),
+        "the step Apply Pod db began",
+        "container db has the behaviour exit-code: 3",
+        "container db of pod db ended with Error, exit code 3",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/exit-code] of pod db: fix the "
+            "program that this behaviour stands for, or roll it back"
+        ),
     ),
     "exit after a pause": (
         restart("db", pod(**EXITS), Pause("n1", **BRIEFLY)),
-        ("container db of pod db was restarted at * s: container db ended with Error, exit code 3"),
+        (
+            "container db of pod db was restarted at * s: container db has the behaviour "
+            "exit-code: 3"
+        ),
+        "container db has the behaviour exit-code: 3",
+        "container db of pod db ended with Error, exit code 3",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/exit-code] of pod db: fix the "
+            "program that this behaviour stands for, or roll it back"
+        ),
     ),
     "exit after a few failed probes": (
         restart(
@@ -749,7 +801,16 @@ RESTARTS = {
                 container=probe("liveness", failureThreshold=9),
             ),
         ),
-        ("container db of pod db was restarted at * s: container db ended with Error, exit code 3"),
+        (
+            "container db of pod db was restarted at * s: container db has the behaviour "
+            "exit-code: 3"
+        ),
+        "container db has the behaviour exit-code: 3",
+        "container db of pod db ended with Error, exit code 3",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/exit-code] of pod db: fix the "
+            "program that this behaviour stands for, or roll it back"
+        ),
     ),
     "exit after another pod was killed": (
         restart(
@@ -758,7 +819,16 @@ RESTARTS = {
             pod(**EXITS),
             KillContainers("default/?count=1", start=At(5), end=For(0.2)),
         ),
-        ("container db of pod db was restarted at * s: container db ended with Error, exit code 3"),
+        (
+            "container db of pod db was restarted at * s: container db has the behaviour "
+            "exit-code: 3"
+        ),
+        "container db has the behaviour exit-code: 3",
+        "container db of pod db ended with Error, exit code 3",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/exit-code] of pod db: fix the "
+            "program that this behaviour stands for, or roll it back"
+        ),
     ),
     "liveness probe": (
         restart(
@@ -766,9 +836,17 @@ RESTARTS = {
             pod(**HANGS, container=probe("liveness"), terminationGracePeriodSeconds=1),
             until=11,
         ),
-        "container db of pod db was restarted at * s, as its probe had failed",
+        (
+            "container db of pod db was restarted at * s: container db has the behaviour "
+            "hang-seconds: 3"
+        ),
+        "container db has the behaviour hang-seconds: 3",
         "Unhealthy: Liveness probe failed: ...",
-        "Killing: Container db failed liveness probe, will be restarted",
+        "the kubelet killed container db of pod db, as its liveness probe had failed",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/hang-seconds] of pod db: fix the "
+            "program that this behaviour stands for, or roll it back"
+        ),
     ),
     "new image": (
         restart(
@@ -781,30 +859,45 @@ RESTARTS = {
                 at_s=5,
             ),
         ),
-        "container db of pod db was restarted at * s, as its image was changed",
-        "Killing: Container db definition changed, will be restarted",
+        (
+            "container db of pod db was restarted at * s: kubernetes-admin changed "
+            "spec.containers[db].image from db:1 to db:2 of pod db"
+        ),
+        "the step Patch db began",
+        "kubernetes-admin changed spec.containers[db].image from db:1 to db:2 of pod db",
+        "the kubelet stopped container db of pod db, as its image was changed",
     ),
     "killed": (
         restart("db", pod(), KillContainers("default/db", start=At(5), end=For(0.2))),
-        "container db of pod db was restarted at * s, as it was killed",
+        (
+            "container db of pod db was restarted at * s: the fault "
+            "KillContainers('default/db') began"
+        ),
         "the fault KillContainers('default/db') began",
+        "container db of pod db was killed",
     ),
     "out of memory": (
         restart("db", pod(), OutOfMemory("default/db", start=At(5))),
-        "container db of pod db was restarted at * s, as it was killed",
+        ("container db of pod db was restarted at * s: the fault OutOfMemory('default/db') began"),
         "the fault OutOfMemory('default/db') began",
+        "container db of pod db was killed",
     ),
     "sidecar killed": (
         restart("db", pod(initContainers=[SIDECAR]), KILLED_SIDECAR),
-        "container helper of pod db was restarted at * s, as it was killed",
+        (
+            "container helper of pod db was restarted at * s: the fault "
+            "KillContainers('default/db', container='helper') began"
+        ),
         "the fault KillContainers('default/db', container='helper') began",
+        "container helper of pod db was killed",
     ),
 }
 WAITS = {
     "too big": (
         fate("db", pending(container=requests("300"))),
         "pod db is pending: 0/2 nodes are available: 2 Insufficient cpu",
-        "To do: add nodes, free resources on them, or lower the pod's requests",
+        "on n1 and n2: Insufficient cpu",
+        "Change spec.containers[0].resources.requests of pod db: request less, or add nodes",
     ),
     "too big, with a claim that waits for its node": (
         fate(
@@ -815,7 +908,8 @@ WAITS = {
             on=attrs.evolve(PLAIN, kubernetes="1.34"),  # whose messages all mention claims
         ),
         "pod db is pending: 0/2 nodes are available: 2 Insufficient cpu",
-        "To do: add nodes, free resources on them, or lower the pod's requests",
+        "on n1 and n2: Insufficient cpu",
+        "Change spec.containers[0].resources.requests of pod db: request less, or add nodes",
     ),
     "selector": (
         fate("db", pending(nodeSelector={"disk": "ssd"})),
@@ -823,26 +917,34 @@ WAITS = {
             "pod db is pending: 0/2 nodes are available: 2 node(s) didn't match Pod's node "
             "affinity/selector"
         ),
-        "To do: label a node to match the pod, or change its selector",
+        "on n1 and n2: node(s) didn't match Pod's node affinity/selector",
+        "Change spec.nodeSelector of pod db: let it select further nodes, or label some",
     ),
     "gate": (
         fate("db", pending(schedulingGates=[{"name": "example.com/wait"}])),
         "pod db is pending: Scheduling is blocked due to non-empty scheduling gates",
-        "To do: remove the gates in spec.schedulingGates",
+        "Change spec.schedulingGates of pod db: remove the gates",
     ),
     "no scheduler": (
         fate("db", pending(schedulerName="absent")),
         "pod db is pending: no scheduler has looked at it yet",
+        "Change spec.schedulerName of pod db: name a scheduler that the cluster has",
     ),
     "no claim": (
         fate("db", pending(**USES_CLAIM)),
         "pod db is pending: there is no PVC data",
-        "To do: create the PersistentVolumeClaim data",
+        (
+            "Change spec.volumes[0].persistentVolumeClaim.claimName of pod db: create the PVC "
+            "data, or name another one"
+        ),
     ),
     "no class": (
         fate("db", claim(storageClassName="fast"), pending(**USES_CLAIM)),
         ('pod db is pending: PVC data is not bound: storageclass.storage.k8s.io "fast" not found'),
-        "To do: create the StorageClass fast, check its provisioner, or name another class",
+        (
+            "Change spec.storageClassName of PersistentVolumeClaim data: create the "
+            "StorageClass fast, check its provisioner, or name another class"
+        ),
     ),
     "no claim, beside one that waits for its node": (
         fate(
@@ -857,7 +959,10 @@ WAITS = {
             ),
         ),
         "pod db is pending: there is no PVC shared",
-        "To do: create the PersistentVolumeClaim shared",
+        (
+            "Change spec.volumes[1].persistentVolumeClaim.claimName of pod db: create the PVC "
+            "shared, or name another one"
+        ),
     ),
     "no volume": (
         fate("db", claim(storageClassName=""), pending(**USES_CLAIM)),
@@ -865,7 +970,10 @@ WAITS = {
             "pod db is pending: PVC data is not bound: no persistent volumes available for this "
             "claim and no storage class is set"
         ),
-        ("To do: create a PersistentVolume without a class that fits, or set a class in the PVC"),
+        (
+            "Change spec.storageClassName of PersistentVolumeClaim data: name a class, or "
+            "create a PersistentVolume without one that fits"
+        ),
     ),
     "no default class": (
         fate(
@@ -877,17 +985,27 @@ WAITS = {
             "pod db is pending: PVC data is not bound: no persistent volumes available for this "
             "claim and no storage class is set"
         ),
-        "To do: create a default StorageClass, or a PersistentVolume that fits",
+        "the step Apply PersistentVolumeClaim data, Pod db began",
+        (
+            "Change spec.storageClassName of PersistentVolumeClaim data: name a class, or "
+            "create a default StorageClass or a PersistentVolume that fits"
+        ),
     ),
     "no ConfigMap": (
         fate("db", pod(container=USES_SETTINGS)),
         'pod db is pending: Failed: Error: configmap "settings" not found',
-        "To do: create the ConfigMap that the pod names",
+        (
+            "Change spec.containers[0].envFrom[0].configMapRef.name of pod db: create settings, "
+            "or name another one"
+        ),
     ),
     "no ConfigMap for the first of two containers": (
         fate("db", pod(containers=[HELPER | USES_SETTINGS, {"name": "db", "image": "db:1"}])),
         'pod db is pending: Failed: Error: configmap "settings" not found',
-        "To do: create the ConfigMap that the pod names",
+        (
+            "Change spec.containers[0].envFrom[0].configMapRef.name of pod db: create settings, "
+            "or name another one"
+        ),
     ),
     "slow sidecar, after its ConfigMap was created": (
         fate(
@@ -899,6 +1017,8 @@ WAITS = {
             until=30,
         ),
         "pod db is pending: containers with unready status: [helper db]",
+        "the startupProbe of container helper begins after 99 s",
+        "Change spec.initContainers[0].startupProbe.initialDelaySeconds of pod db: shorten it",
     ),
     "claim being deleted": (
         fate(
@@ -907,12 +1027,18 @@ WAITS = {
             delete("data", "persistentvolumeclaims", at_s=4),
             Apply((pending(**USES_CLAIM),), at_s=5),
         ),
-        'pod db is pending: 0/2 nodes are available: persistentvolumeclaim "data" is being deleted',
+        "pod db is pending: PVC data is being deleted",
+        "the step Delete data began",
+        "kubernetes-admin deleted PersistentVolumeClaim data",
     ),
     "container named like a Secret fails": (
         fate("db", pod(behaviour={"exit-code": 1}, initContainers=[HELPER | {"name": "secret"}])),
         "pod db is pending: CrashLoopBackOff: container secret ended with Error, exit code 1",
-        "To do: see the last lines of its log",
+        "container secret has the behaviour exit-code: 1",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/exit-code] of pod db: fix the "
+            "program that this behaviour stands for, or roll it back"
+        ),
     ),
     "readiness gate, after a few failed probes": (
         fate(
@@ -923,26 +1049,34 @@ WAITS = {
                 readinessGates=[{"conditionType": "example.com/balanced"}],
             ),
         ),
-        "pod db is running and not ready: corresponding condition of pod readiness gate ...",
+        (
+            "pod db is running and not ready: corresponding condition of pod readiness gate "
+            '"example.com/balanced" does not exist.'
+        ),
+        (
+            "Change spec.readinessGates of pod db: run the controller that sets this condition, "
+            "or remove the gate"
+        ),
     ),
     "no image": (
         fate("db", pod(**NO_IMAGE)),
         'pod db is pending: Failed: Failed to pull image "db:1": ...',
-        "To do: push the image to its registry, or correct its name or tag",
+        "Change spec.containers[0].image of pod db: correct its name or tag, or push the image",
     ),
     "no image, while a master of three is down": (
         fate("db", pod(**NO_IMAGE), Crash("m2", start=At(5)), on=THREE_MASTERS),
         'pod db is pending: Failed: Failed to pull image "db:1": ...',
-        "To do: push the image to its registry, or correct its name or tag",
+        "Change spec.containers[0].image of pod db: correct its name or tag, or push the image",
     ),
     "no image, while the only master is down": (
         fate("db", pod(**NO_IMAGE), Crash("m1", start=At(5))),
         'pod db is pending: Failed: Failed to pull image "db:1": ...',
-        "To do: push the image to its registry, or correct its name or tag",
+        "Change spec.containers[0].image of pod db: correct its name or tag, or push the image",
     ),
     "slow pull": (
         fate("db", pod(behaviour={"pull-seconds": 60})),
         'pod db is pending: Pulling image "db:1"',
+        "container db has the behaviour pull-seconds: 60",
     ),
     "slow start after a failed pull": (
         fate(
@@ -959,11 +1093,17 @@ WAITS = {
             until=20,
         ),
         "pod db is running and not ready: containers with unready status: [db]",
+        "the readinessProbe of container db begins after 99 s",
+        "Change spec.containers[0].readinessProbe.initialDelaySeconds of pod db: shorten it",
     ),
     "init container fails": (
         fate("db", pod(behaviour={"exit-code": 1}, initContainers=[HELPER]), until=14),
         "pod db is pending: CrashLoopBackOff: container helper ended with Error, exit code 1",
-        "To do: see the last lines of its log",
+        "container helper has the behaviour exit-code: 1",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/exit-code] of pod db: fix the "
+            "program that this behaviour stands for, or roll it back"
+        ),
     ),
     "crash loop": (
         fate("db", pod(behaviour={"run-seconds": 1, "exit-code": 3})),
@@ -971,13 +1111,22 @@ WAITS = {
             "pod db is running and not ready: CrashLoopBackOff: container db ended with Error, "
             "exit code 3"
         ),
-        "To do: see the last lines of its log",
+        "container db has the behaviour exit-code: 3",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/exit-code] of pod db: fix the "
+            "program that this behaviour stands for, or roll it back"
+        ),
     ),
     "readiness probe": (
         fate("db", pod(**NEVER_READY)),
         (
             "pod db is running and not ready: Unhealthy: Readiness probe failed: HTTP probe "
             "failed with statuscode: 503"
+        ),
+        "container db has the behaviour ready-seconds: never",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/ready-seconds] of pod db: fix "
+            "the program that this behaviour stands for, or roll it back"
         ),
     ),
     "restarted long after a failed readiness probe": (
@@ -989,12 +1138,19 @@ WAITS = {
             until=24,
         ),
         "pod db is running and not ready: containers with unready status: [db]",
+        "the fault OutOfMemory('default/db') began",
+        "container db of pod db was killed",
     ),
     "readiness probe, after a restart of a sidecar": (
         fate("db", pod(**NEVER_READY, initContainers=[SIDECAR]), KILLED_SIDECAR),
         (
             "pod db is running and not ready: Unhealthy: Readiness probe failed: HTTP probe "
             "failed with statuscode: 503"
+        ),
+        "container db has the behaviour ready-seconds: never",
+        (
+            "Change metadata.annotations[behaviour.kactors.dev/ready-seconds] of pod db: fix "
+            "the program that this behaviour stands for, or roll it back"
         ),
     ),
     "being deleted": (
@@ -1007,27 +1163,32 @@ WAITS = {
     ),
     "no kubelet": (
         fate("db", StopActor("n1/kubelet", start=At(1), end=For(99)), Apply((pod(),), at_s=5)),
-        "pod db is pending: its kubelet has not reported on it yet",
+        "pod db is pending on node n1: kubelet on n1 was stopped",
+        "the fault StopActor('n1/kubelet') began",
+        "kubelet on n1 was stopped",
+        "pod db stays on n1, whose loss Kubernetes has not noticed yet",
     ),
     "node down": (
         fate("db", Crash("n1", start=At(1)), Apply((pod(),), at_s=5)),
         "pod db is pending on node n1: host n1 was down",
         "the fault Crash('n1') began",
         "host n1 was down",
+        "pod db stays on n1, whose loss Kubernetes has not noticed yet",
     ),
     "marked with its node": (
         fate("db", pod(), StopActor("n1/kubelet", **NOW), until=70),
-        (
-            "pod db is running and not ready: it was marked so when node n1 became not ready, "
-            "after the fault StopActor('n1/kubelet') began"
-        ),
+        "pod db is running and not ready on node n1: kubelet on n1 was stopped",
+        "the fault StopActor('n1/kubelet') began",
+        "kubelet on n1 was stopped",
+        "node n1 became not ready: Kubelet stopped posting node status",
+        "pod db is not evicted from the lost node n1",
     ),
     "marked with its node, which is back": (
         fate("db", pod(), Cut("n1", "m1", start=At(5), end=For(62)), until=68),
-        (
-            "pod db is running and not ready: it was marked so when node n1 became not ready, "
-            "after the fault Cut('n1', 'm1') cut n1 off from masters until 67.0 s"
-        ),
+        "pod db is running and not ready: it was marked so with its node",
+        "the fault Cut('n1', 'm1') began",
+        "n1 was cut off from masters until 67.0 s",
+        "node n1 became not ready: Kubelet stopped posting node status",
     ),
     "status overwritten": (
         fate(
@@ -1042,7 +1203,10 @@ WAITS = {
                 at_s=6,
             ),
         ),
-        "pod db is running and not ready: its status gives no reason",
+        "pod db is running and not ready on node n1: kubelet on n1 was stopped",
+        "the fault StopActor('n1/kubelet') began",
+        "kubelet on n1 was stopped",
+        "pod db stays on n1, whose loss Kubernetes has not noticed yet",
     ),
     "not created": (
         fate("web-api", WITHOUT_ACCOUNT),
@@ -1097,35 +1261,41 @@ WAITS = {
     ),
 }
 NAMES = {
-    "no Service": (lost_calls("db"), "no such name: there is no Service db in namespace default"),
+    "no Service": (lost_calls("db"), "there is no Service db in namespace default"),
     "no Service in a namespace": (
         lost_calls("db.kube-system"),
-        "no such name: there is no Service db in namespace kube-system",
+        "there is no Service db in namespace kube-system",
     ),
     "name outside of the cluster": (
         lost_calls("api.example.com"),
         (
-            "no such name: api.example.com is not the name of a Service in any existing namespace, "
-            "and names outside of the cluster are not resolved"
+            "api.example.com is not the name of a Service in any existing namespace, and names "
+            "outside of the cluster are not resolved"
         ),
     ),
     "Service created and deleted later": (
         lost_calls("db", Apply(DB, at_s=10), delete("db", "services", at_s=11)),
-        "no such name: there is no Service db in namespace default",
+        "there is no Service db in namespace default",
     ),
     "Service deleted, and created again later": (
         lost_calls("db", *DB, delete("db", "services"), Apply(DB, at_s=10)),
-        "no such name: kubernetes-admin deleted Service db at 5.0 s",
+        (
+            "there is no Service db in namespace default: kubernetes-admin deleted Service db, "
+            "after the step Delete db began"
+        ),
     ),
     "DNS cut off from the master": (
         lost_calls("db", Cut("n3", "m1", start=At(1), end=For(99)), Apply(DB, at_s=2)),
-        "no such name: the DNS servers did not know it yet",
+        (
+            "the DNS servers did not know the name db yet: n3 was cut off from masters, after "
+            "the fault Cut('n3', 'm1') began"
+        ),
     ),
     "DNS down": (
         lost_calls("db", *DB, Crash("n3", start=At(5))),
         (
-            "the name db was not resolved: pod coredns-* on n3 did not answer: host n3 was down, "
-            "after the fault Crash('n3') began"
+            "the name db was not resolved: pod kube-system/coredns-* on n3 did not answer: host "
+            "n3 was down, after the fault Crash('n3') began"
         ),
     ),
     "alias": (
@@ -1137,40 +1307,45 @@ NAMES = {
                 spec={"type": "ExternalName", "externalName": "db.shop.svc.cluster.local"},
             ),
         ),
-        (
-            "no such name: Service db is an alias of db.shop.svc.cluster.local, which was not "
-            "resolved"
-        ),
+        "Service db is an alias of db.shop.svc.cluster.local, which was not resolved",
+        "Change spec.externalName of Service db: name a Service that exists",
     ),
     "headless Service scaled down": (
         lost_calls("db", database(), HEADLESS, scale(0), during=(7, 9)),
         (
-            "no such name: db exists only with a ready pod: pod db-0 was deleted at 5.0 s by the "
-            "StatefulSet controller: kubernetes-admin changed spec.replicas from 1 to 0 of "
-            "StatefulSet db"
+            "the name db exists only with a ready pod: the StatefulSet controller deleted pod "
+            "db-0: kubernetes-admin changed spec.replicas from 1 to 0 of StatefulSet db, after "
+            "the step Scale db to 0 began"
         ),
     ),
     "name of a pod that is not ready": (
         lost_calls("db-0.db", database(**NEVER_READY), HEADLESS),
         (
-            "no such name: db-0.db exists only with a ready pod: no pod was ready: pod db-0 is "
-            "running and not ready: Unhealthy: Readiness probe failed: HTTP probe failed with "
-            "statuscode: 503"
+            "the name db-0.db exists only with a ready pod: pod db-0 is running and not ready: "
+            "Unhealthy: Readiness probe failed: HTTP probe failed with statuscode: 503: "
+            "container db has the behaviour ready-seconds: never"
+        ),
+        (
+            "Change spec.template.metadata.annotations[behaviour.kactors.dev/ready-seconds] of "
+            "StatefulSet db: fix the program that this behaviour stands for, or roll it back"
         ),
     ),
     "name of a pod whose StatefulSet names another Service": (
         lost_calls(
             "db-0.db", stateful_set("db", 1, template=template_of("db"), serviceName="x"), HEADLESS
         ),
-        "no such name: pod db-0 lacks the subdomain db (a StatefulSet's serviceName)",
+        "pod db-0 lacks the subdomain db (a StatefulSet's serviceName)",
     ),
     "full name without svc": (
         lost_calls("db.default.cluster.local", *DB),
-        "no such name: db.default.cluster.local is not the name of a Service in ...",
+        (
+            "db.default.cluster.local is not the name of a Service in any existing namespace, "
+            "and names outside of the cluster are not resolved"
+        ),
     ),
     "name of a pod that never was": (
         lost_calls("db-1.db.default.svc", database(), HEADLESS),
-        ("no such name: db-1.db.default.svc exists only with a ready pod: it selects no pod db-1"),
+        "the name db-1.db.default.svc exists only with a ready pod: it selects no pod db-1",
     ),
 }
 CALLS = {
@@ -1186,15 +1361,18 @@ CALLS = {
                 at_s=11.5,
             ),
         ),
-        "Service db has no port 81, only 80: give Calls one of these as its port",
+        "Service db has no port 81, only 80",
+        "Change spec.ports of Service db: add the port that is called",
     ),
     "no such named port": (
         lost_calls("db", database(), service("db", ports=[{"port": 80, "targetPort": "http"}])),
         "no address behind Service db: pod db-0 has no port named http",
+        "Change spec.ports[0].targetPort of Service db: name a port of the pods",
     ),
     "wrong target port": (
         lost_calls("db", database(), service("db", ports=[{"port": 80, "targetPort": 81}])),
-        "pod db-0 on n1 refused the connection: nothing listened on port 81",
+        "pod db-0 on n1 does not listen on port 81",
+        "Change spec.ports[0].targetPort of Service db: name a port of the pods",
     ),
     "wrong target port, while the master is down": (
         lost_calls(
@@ -1203,9 +1381,14 @@ CALLS = {
             service("db", ports=[{"port": 80, "targetPort": 81}]),
             Crash("m1", start=At(5)),
         ),
-        "pod db-0 on n1 refused the connection: nothing listened on port 81",
+        "pod db-0 on n1 does not listen on port 81",
+        "Change spec.ports[0].targetPort of Service db: name a port of the pods",
     ),
-    "no pod": (lost_calls("db", service("db")), "no address behind Service db: it selects no pod"),
+    "no pod": (
+        lost_calls("db", service("db")),
+        "no address behind Service db: it selects no pod",
+        "Change spec.selector of Service db: give it the labels of the pods",
+    ),
     "pod relabelled": (
         lost_calls(
             "db",
@@ -1213,13 +1396,19 @@ CALLS = {
             service("db"),
             Patch("db", kind="pods", patch={"metadata": {"labels": {"app": "old"}}}, at_s=5),
         ),
-        "no address behind Service db: it selects no pod",
+        (
+            "no address behind Service db: pod db lacks the labels that it selects: "
+            "kubernetes-admin changed metadata.labels.app from db to old of pod db, after the "
+            "step Patch db began"
+        ),
+        "Change metadata.labels of pod db: keep those that Service db selects",
     ),
     "scaled down, and up again later": (
         lost_calls("db", *DB, scale(0), scale(1, at_s=10), during=(7, 9)),
         (
-            "no address behind Service db: pod db-0 was deleted at 5.0 s by the StatefulSet "
-            "controller: kubernetes-admin changed spec.replicas from 1 to 0 of StatefulSet db"
+            "no address behind Service db: the StatefulSet controller deleted pod db-0: "
+            "kubernetes-admin changed spec.replicas from 1 to 0 of StatefulSet db, after the "
+            "step Scale db to 0 began"
         ),
     ),
     "pod is being deleted": (
@@ -1232,13 +1421,25 @@ CALLS = {
             service("db"),
             delete(),
         ),
-        "no address behind Service db: no pod was ready: pod db-0 is being deleted",
+        (
+            "no address behind Service db: pod db-0 is being deleted, and may take 30 s to "
+            "stop: container db has the behaviour stop-seconds: 20"
+        ),
+        (
+            "Change spec.template.spec.terminationGracePeriodSeconds of StatefulSet db: shorten "
+            "it, or stop on SIGTERM"
+        ),
     ),
     "pod not ready": (
         lost_calls("db", database(**NEVER_READY), service("db")),
         (
-            "no address behind Service db: no pod was ready: pod db-0 is running and not ready: "
-            "Unhealthy: Readiness probe failed: HTTP probe failed with statuscode: 503"
+            "no address behind Service db: pod db-0 is running and not ready: Unhealthy: "
+            "Readiness probe failed: HTTP probe failed with statuscode: 503: container db has "
+            "the behaviour ready-seconds: never"
+        ),
+        (
+            "Change spec.template.metadata.annotations[behaviour.kactors.dev/ready-seconds] of "
+            "StatefulSet db: fix the program that this behaviour stands for, or roll it back"
         ),
     ),
     "claim not bound, and deleted later": (
@@ -1250,25 +1451,39 @@ CALLS = {
             delete("data", "persistentvolumeclaims", at_s=10),
         ),
         (
-            "no address behind Service db: no pod was ready: pod db is pending: PVC data is not "
-            'bound: storageclass.storage.k8s.io "fast" not found (create the StorageClass fast, '
-            "check its provisioner, or name another class)"
+            "no address behind Service db: pod db is pending: PVC data is not bound: "
+            'storageclass.storage.k8s.io "fast" not found'
+        ),
+        (
+            "Change spec.storageClassName of PersistentVolumeClaim data: create the "
+            "StorageClass fast, check its provisioner, or name another class"
         ),
     ),
     "pod has ended": (
         lost_calls("db", pod(behaviour={"run-seconds": 1}, restartPolicy="Never"), service("db")),
-        (
-            "no address behind Service db: no pod was ready: pod db is succeeded: its containers "
-            "have ended"
-        ),
+        "no address behind Service db: pod db has no controller that replaces it",
     ),
     "pod hangs": (
         lost_calls("db", database(**HANGS), service("db")),
-        "pod db-0 on n1 did not answer, for an unknown reason",
+        (
+            "pod db-0 on n1 hangs, and still gets calls: container db has the behaviour "
+            "hang-seconds: 3"
+        ),
+        (
+            "Change spec.template.metadata.annotations[behaviour.kactors.dev/hang-seconds] of "
+            "StatefulSet db: fix the program that this behaviour stands for, or roll it back"
+        ),
     ),
     "pod hangs, and is deleted during the call": (
         lost_calls("db", database(**HANGS), service("db"), scale(0, at_s=9.1)),
-        "pod db-0 on n1 did not answer, for an unknown reason",
+        (
+            "pod db-0 on n1 hangs, and still gets calls: container db has the behaviour "
+            "hang-seconds: 3"
+        ),
+        (
+            "Change spec.template.metadata.annotations[behaviour.kactors.dev/hang-seconds] of "
+            "StatefulSet db: fix the program that this behaviour stands for, or roll it back"
+        ),
     ),
     "node crashed": (
         lost_calls("db", *DB, Crash("n1", start=At(5))),
@@ -1280,27 +1495,30 @@ CALLS = {
     ),
     "cut": (
         lost_calls("db", *DB, Cut("n1", "n2", **NOW)),
-        ("pod db-0 on n1 did not answer: the fault Cut('n1', 'n2') cut the link between n2 and n1"),
+        (
+            "pod db-0 on n1 did not answer: the link between n2 and n1 was cut, after the fault "
+            "Cut('n1', 'n2') began"
+        ),
     ),
     "all packets lost": (
         lost_calls("db", *DB, Loss("n1", "n2", 1.0, **NOW)),
         (
-            "pod db-0 on n1 did not answer: the fault Loss('n1', 'n2', 1.0) cut the link between "
-            "n2 and n1"
+            "pod db-0 on n1 did not answer: the link between n2 and n1 was cut, after the fault "
+            "Loss('n1', 'n2', 1.0) began"
         ),
     ),
     "half of the packets lost": (
         lost_calls("db", *DB, Loss("n1", "n2", 0.5, **NOW), during=(6, 15)),
         (
-            "pod db-0 on n1 did not answer in time, while the fault Loss('n1', 'n2', 0.5) lost or "
-            "delayed packets"
+            "pod db-0 on n1 did not answer: packets between n2 and n1 were lost or delayed, "
+            "after the fault Loss('n1', 'n2', 0.5) began"
         ),
     ),
     "delay": (
         lost_calls("db", *DB, Delay("n1", "n2", Constant(0.7), **NOW)),
         (
-            "pod db-0 on n1 did not answer in time, while the fault Delay('n1', 'n2', "
-            "Constant(seconds=0.7)) lost or delayed packets"
+            "pod db-0 on n1 did not answer: packets between n2 and n1 were lost or delayed, "
+            "after the fault Delay('n1', 'n2', Constant(seconds=0.7)) began"
         ),
     ),
     "delay on the way to a headless Service": (
@@ -1310,13 +1528,16 @@ CALLS = {
             HEADLESS,
             Delay("n1", "n2", Constant(0.7), **NOW),
         ),
-        "the fault Delay('n1', 'n2', Constant(seconds=0.7)) lost or delayed packets",
+        (
+            "n1 did not answer: packets between n2 and n1 were lost or delayed, after the fault "
+            "Delay('n1', 'n2', Constant(seconds=0.7)) began"
+        ),
     ),
     "reset": (
         lost_calls(
             "db", *DB, Delay("n1", "n2", Constant(0.4), **NOW), Reset("n1", "n2", start=At(8))
         ),
-        "the fault Reset broke the connection to n1",
+        "the connection to n1 was reset, after the fault Reset('n1', 'n2') began",
     ),
     "one of two faults of pods": (
         lost_calls(
@@ -1327,17 +1548,18 @@ CALLS = {
             PodLoss("default/db-0", 1.0, **NOW),
         ),
         (
-            "pod db-0 on n1 was not reached: packets were lost or delayed in a pod's network, "
-            "after the fault PodLoss('default/db-0', 1.0) began"
+            "pod db-0 was not reached: packets were lost or delayed in a pod's network, after "
+            "the fault PodLoss('default/db-0', 1.0) began"
         ),
     ),
     "traffic policy": (
         lost_calls("db", database(), service("db", internalTrafficPolicy="Local")),
-        "the Service drops it at this node",
+        "Service db had no ready pod on n2, and has internalTrafficPolicy: Local",
+        ("Change spec.internalTrafficPolicy of Service db: use Cluster, or run a pod on each node"),
     ),
     "address without a pod": (
         lost_calls(Calls("db", ["n2"], port=81), database(), HEADLESS),
-        "*:81: refused, for an unknown reason",
+        "pod db-0 on n1 does not listen on port 81",
     ),
     "proxy cut off": (
         lost_calls("db", *DB, Cut("n2", "m1", start=At(4), end=For(99)), scale(0)),
@@ -1356,8 +1578,8 @@ CALLS = {
             during=(10, 12),
         ),
         (
-            "pod db-0 was deleted at 4.0 s, and a stale rule of the proxy of n2 (while the fault "
-            "Cut('n2', 'm1') cut n2 off from masters) still led to it"
+            "the proxy of n2 still sent calls to the deleted pod db-0: n2 was cut off from "
+            "masters, after the fault Cut('n2', 'm1') began"
         ),
     ),
     "proxy stopped before the pod was ready": (
@@ -1368,8 +1590,8 @@ CALLS = {
             Apply((database(),), at_s=3),
         ),
         (
-            "no address behind Service db in a stale rule of the proxy of n2 (while the fault "
-            "StopActor('n2/kube-proxy') was active); pod db-0 was ready"
+            "the proxy of n2 was behind on Service db: pod db-0 was ready, but had no rule yet: "
+            "kube-proxy on n2 was stopped, after the fault StopActor('n2/kube-proxy') began"
         ),
     ),
     "no selector": (
@@ -1379,13 +1601,18 @@ CALLS = {
             Patch("db", kind="services", patch={"spec": {"selector": None}}, at_s=3),
             scale(0),
         ),
-        "pod db-0 was deleted at 5.0 s, but Service db has no selector to update it",
+        (
+            "the proxy of n2 still sent calls to the deleted pod db-0, as Service db has no "
+            "selector: kubernetes-admin changed spec.selector from {'app': 'db'} to nothing of "
+            "Service db, after the step Patch db began"
+        ),
+        "Change spec.selector of Service db: give it the labels of the pods",
     ),
     "address reused": (
         recorded(CallOutcome.MISROUTED, Attempt(), pod="default/web", node="n1"),
         (
-            "pod web on n1 answered, which is not behind the Service: a stale rule of the proxy "
-            "of n2"
+            "the proxy of n2 was behind on Service db: pod web on n1 answered, which is not "
+            "behind it"
         ),
     ),
     "page not served": (
@@ -1394,7 +1621,10 @@ CALLS = {
         ),
         "pod db on n1 did not serve the page: statuscode: 500",
     ),
-    "never sent": (recorded(CallOutcome.TIMED_OUT, Attempt()), "timed out: it had not left n2"),
+    "never sent": (
+        recorded(CallOutcome.TIMED_OUT, Attempt()),
+        "the call did not leave n2, for an unknown reason",
+    ),
 }
 BALANCED = {
     "no load balancer yet": (
@@ -1403,14 +1633,24 @@ BALANCED = {
             StopActor("m1/cloud-controller-manager", start=At(0), end=For(99)),
             during=(1, 3),
         ),
-        "no such name: Service db had no load balancer",
+        (
+            "Service db had no load balancer: cloud-controller-manager on m1 was stopped, after "
+            "the fault StopActor('m1/cloud-controller-manager') began"
+        ),
     ),
-    "no pod": (outside(), "no address behind Service db: it selects no pod"),
+    "no pod": (
+        outside(),
+        (
+            "no node had passed the health checks of the load balancer of Service db: it "
+            "selects no pod"
+        ),
+        "Change spec.selector of Service db: give it the labels of the pods",
+    ),
     "node crashed": (
         outside(database(), Crash("n1", start=At(20))),
         (
-            "the load balancer sent it to n1, which did not answer: host n1 was down, after the "
-            "fault Crash('n1') began"
+            "n1, to which the load balancer sent the call, did not answer: host n1 was down, "
+            "after the fault Crash('n1') began"
         ),
     ),
     "node of an open connection crashed": (
@@ -1418,15 +1658,15 @@ BALANCED = {
             database(), Crash("n1", start=At(20)), keep_alive=True, during=(20, 20.4), until=24
         ),
         (
-            "an open connection led to n1, which did not answer: host n1 was down, after the "
-            "fault Crash('n1') began"
+            "n1, to which the load balancer sent the call, did not answer: host n1 was down, "
+            "after the fault Crash('n1') began"
         ),
     ),
     "cut between nodes": (
         outside(database(), Cut("n1", "n2", **LATE), policy="Cluster"),
         (
-            "the load balancer sent it to n2, where it got no answer; at that time, pod db-0 on "
-            "n1 could not answer: the fault Cut('n1', 'n2') cut the link between n2 and n1"
+            "pod db-0 on n1 did not answer: the link between n2 and n1 was cut, after the fault "
+            "Cut('n1', 'n2') began"
         ),
     ),
     "proxies stopped": (
@@ -1436,42 +1676,52 @@ BALANCED = {
             StopActor("n2/kube-proxy", **NOW),
             policy="Cluster",
         ),
-        "no node had passed the health checks of the load balancer of Service db",
+        (
+            "no node had passed the health checks of the load balancer of Service db: "
+            "kube-proxy on n2 was stopped, after the fault StopActor('n2/kube-proxy') began"
+        ),
     ),
     "source ranges": (
         outside(database(), spec={"loadBalancerSourceRanges": ["10.0.0.0/8"]}, policy="Cluster"),
-        (
-            "the load balancer sent it to n*, where it got no answer; at that time, the Service "
-            "admitted only clients in 10.0.0.0/8"
-        ),
+        "Service db does not admit the address of the client",
+        "Change spec.loadBalancerSourceRanges of Service db: add the client's",
     ),
     "pod hangs behind open source ranges": (
         outside(database(**HANGS), spec={"loadBalancerSourceRanges": ["0.0.0.0/0"]}),
-        "the load balancer sent it to n1, where it got no answer, for an unknown reason",
+        (
+            "pod db-0 on n1 hangs, and still gets calls: container db has the behaviour "
+            "hang-seconds: 3"
+        ),
+        (
+            "Change spec.template.metadata.annotations[behaviour.kactors.dev/hang-seconds] of "
+            "StatefulSet db: fix the program that this behaviour stands for, or roll it back"
+        ),
     ),
     "wrong target port": (
         outside(database(), spec={"ports": [{"port": 80, "targetPort": 81}]}),
-        "the load balancer sent it to n1, where it was refused, for an unknown reason",
+        "pod db-0 on n1 does not listen on port 81",
+        "Change spec.ports[0].targetPort of Service db: name a port of the pods",
     ),
     "fault of the pod": (
         outside(database(), PodLoss("default/db-0", 1.0, **LATE)),
         (
-            "the load balancer sent it to n1, where it got no answer; at that time, packets were "
-            "lost or delayed in a pod's network"
+            "pod db-0 was not reached: packets were lost or delayed in a pod's network, after "
+            "the fault PodLoss('default/db-0', 1.0) began"
         ),
     ),
     "delay": (
         outside(database(), Delay("admin", "*", Constant(0.7), **LATE)),
         (
-            "the load balancer sent it to n1, where it got no answer; at that time, the fault "
-            "Delay('admin', '*', Constant(seconds=0.7)) lost or delayed packets"
+            "n1, to which the load balancer sent the call, did not answer: packets between "
+            "admin and n1 were lost or delayed, after the fault Delay('admin', '*', "
+            "Constant(seconds=0.7)) began"
         ),
     ),
     "loss between nodes": (
         outside(database(), Loss("n1", "n2", 0.5, **LATE), policy="Cluster", during=(21, 30)),
         (
-            "the load balancer sent it to n2, where it got no answer; at that time, the fault "
-            "Loss('n1', 'n2', 0.5) lost or delayed packets"
+            "pod db-0 on n1 did not answer: packets between n2 and n1 were lost or delayed, "
+            "after the fault Loss('n1', 'n2', 0.5) began"
         ),
     ),
     "no such port": (
@@ -1481,61 +1731,86 @@ BALANCED = {
             service("db", type="LoadBalancer"),
             on=CLOUD,
         ),
-        "Service db has no port 81, only 80: give Calls one of these as its port",
+        "Service db has no port 81, only 80",
+        "Change spec.ports of Service db: add the port that is called",
     ),
     "Service deleted": (
         outside(database(), delete("db", "services", at_s=20)),
-        "no such name: kubernetes-admin deleted Service db at 20.0 s",
+        (
+            "there is no Service db in namespace default: kubernetes-admin deleted Service db, "
+            "after the step Delete db began"
+        ),
     ),
     "short hook": (
         outside(database(container=hook(sleep={"seconds": 1})), SPARE, TO_ZERO, during=(22, 24)),
         (
-            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
-            "Local): pod db-0 was deleted at 20.0 s; health checks take up to 10 s to notice "
-            "that, so the pod needs a longer preStop hook than that"
+            "Service db had no ready pod on n1, and has externalTrafficPolicy: Local; the load "
+            "balancer takes up to 10 s to notice that: the StatefulSet controller deleted pod "
+            "db-0: kubernetes-admin changed spec.replicas from 1 to 0 of StatefulSet db, after "
+            "the step Scale db to 0 began"
+        ),
+        (
+            "Change spec.template.spec.containers[0].lifecycle.preStop of StatefulSet db: let "
+            "the pod serve on, with `sleep: {seconds: 13}`"
         ),
     ),
     "instant command": (
         outside(database(container=hook(exec={"command": ["drain"]})), SPARE, TO_ZERO),
         (
-            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
-            "Local): pod db-0 was deleted at 20.0 s; health checks take up to 10 s to notice "
-            "that; its exec preStop hook ends at once except in a real image: simulate its "
-            "duration with `preStop: {sleep: {seconds: N}}`"
+            "Service db had no ready pod on n1, and has externalTrafficPolicy: Local; the load "
+            "balancer takes up to 10 s to notice that: the StatefulSet controller deleted pod "
+            "db-0: kubernetes-admin changed spec.replicas from 1 to 0 of StatefulSet db, after "
+            "the step Scale db to 0 began"
+        ),
+        (
+            "Change spec.template.spec.containers[0].lifecycle.preStop of StatefulSet db: let "
+            "the pod serve on, with `sleep: {seconds: 13}`; a command or a request ends at once "
+            "except in a real image"
         ),
     ),
     "controllers just stopped": (
         outside(pod(), SPARE, NO_CONTROLLERS, delete("db", at_s=20)),
         (
-            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
-            "Local): pod db was deleted at 20.0 s; health checks take up to 10 s to notice that; "
-            "since then, the fault StopActor('m1/kube-controller-manager') was active"
+            "the proxy of n1 still sent calls to the deleted pod db: kube-controller-manager on "
+            "m1 was stopped, after the fault StopActor('m1/kube-controller-manager') began"
         ),
     ),
     "no hook": (
         outside(database(), SPARE, TO_ZERO),
         (
-            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
-            "Local): pod db-0 was deleted at 20.0 s; health checks take up to 10 s to notice "
-            "that, so the pod needs a longer preStop hook than that"
+            "Service db had no ready pod on n1, and has externalTrafficPolicy: Local; the load "
+            "balancer takes up to 10 s to notice that: the StatefulSet controller deleted pod "
+            "db-0: kubernetes-admin changed spec.replicas from 1 to 0 of StatefulSet db, after "
+            "the step Scale db to 0 began"
+        ),
+        (
+            "Change spec.template.spec.containers[0].lifecycle.preStop of StatefulSet db: let "
+            "the pod serve on, with `sleep: {seconds: 13}`"
         ),
     ),
     "instant hook": (
         outside(database(container=hook(httpGet={"port": 8080})), SPARE, TO_ZERO),
         (
-            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
-            "Local): pod db-0 was deleted at 20.0 s; health checks take up to 10 s to notice "
-            "that; its httpGet preStop hook ends at once except in a real image: simulate its "
-            "duration with `preStop: {sleep: {seconds: N}}`"
+            "Service db had no ready pod on n1, and has externalTrafficPolicy: Local; the load "
+            "balancer takes up to 10 s to notice that: the StatefulSet controller deleted pod "
+            "db-0: kubernetes-admin changed spec.replicas from 1 to 0 of StatefulSet db, after "
+            "the step Scale db to 0 began"
+        ),
+        (
+            "Change spec.template.spec.containers[0].lifecycle.preStop of StatefulSet db: let "
+            "the pod serve on, with `sleep: {seconds: 13}`; a command or a request ends at once "
+            "except in a real image"
         ),
     ),
     "short grace period": (
         outside(database(terminationGracePeriodSeconds=1), SPARE, TO_ZERO),
         (
-            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
-            "Local): pod db-0 was deleted at 20.0 s; health checks take up to 10 s to notice "
-            "that, and its grace period was only 1 s"
+            "Service db had no ready pod on n1, and has externalTrafficPolicy: Local; the load "
+            "balancer takes up to 10 s to notice that: the StatefulSet controller deleted pod "
+            "db-0: kubernetes-admin changed spec.replicas from 1 to 0 of StatefulSet db, after "
+            "the step Scale db to 0 began"
         ),
+        "Change spec.template.spec.terminationGracePeriodSeconds of StatefulSet db: raise it",
     ),
     "hangs during its hook": (
         outside(
@@ -1544,9 +1819,12 @@ BALANCED = {
             TO_ZERO,
         ),
         (
-            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
-            "Local): pod db-0 was deleted at 20.0 s, and did not answer during its preStop hook, "
-            "for an unknown reason"
+            "pod db-0 on n1 hangs, and still gets calls: container db has the behaviour "
+            "hang-seconds: 20"
+        ),
+        (
+            "Change spec.template.metadata.annotations[behaviour.kactors.dev/hang-seconds] of "
+            "StatefulSet db: fix the program that this behaviour stands for, or roll it back"
         ),
     ),
     "delay during its hook": (
@@ -1557,19 +1835,16 @@ BALANCED = {
             Delay("admin", "n1", Constant(0.7), **LATE),
         ),
         (
-            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
-            "Local): pod db-0 was deleted at 20.0 s; health checks take up to 10 s to notice "
-            "that, and the fault Delay('admin', 'n1', Constant(seconds=0.7)) lost or delayed "
-            "packets"
+            "n1, to which the load balancer sent the call, did not answer: packets between "
+            "admin and n1 were lost or delayed, after the fault Delay('admin', 'n1', "
+            "Constant(seconds=0.7)) began"
         ),
     ),
     "controllers stopped": (
         outside(pod(), SPARE, NO_CONTROLLERS, delete("db", at_s=20), during=(35, 38)),
         (
-            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
-            "Local): pod db was deleted at 20.0 s, but stale endpoints let the node pass its "
-            "health checks; since then, the fault StopActor('m1/kube-controller-manager') was "
-            "active"
+            "the proxy of n1 still sent calls to the deleted pod db: kube-controller-manager on "
+            "m1 was stopped, after the fault StopActor('m1/kube-controller-manager') began"
         ),
     ),
     "local pod not ready": (
@@ -1581,25 +1856,31 @@ BALANCED = {
             during=(22, 24),
         ),
         (
-            "the load balancer sent it to n1, which had no ready pod left (externalTrafficPolicy: "
-            "Local): pod db-0 is running and not ready: Unhealthy: Readiness probe failed: ..."
+            "Service db had no ready pod on n1, and has externalTrafficPolicy: Local: pod db-0 "
+            "is running and not ready: Unhealthy: Readiness probe failed: ..."
+        ),
+        (
+            "Change spec.template.metadata.annotations[behaviour.kactors.dev/hang-seconds] of "
+            "StatefulSet db: fix the program that this behaviour stands for, or roll it back"
         ),
     ),
 }
 OTHERS = {
-    "API: master down": (api(Crash("m1", start=At(5)), on=PLAIN), "host m1 was down"),
+    "API: master down": (
+        api(Crash("m1", start=At(5)), on=PLAIN),
+        "host m1 was down, after the fault Crash('m1') began",
+    ),
     "API: node down": (api(Crash("n1", start=At(5)), on=PLAIN), ""),
     "API: partition": (
         api(Partition((("m1",), ("m2",), ("m3",)), **NOW)),
-        "the fault Partition((('m1',), ('m2',), ('m3',))) partitioned the masters",
+        ("masters were partitioned, after the fault Partition((('m1',), ('m2',), ('m3',))) began"),
     ),
     "API: half of the packets lost": (api(Loss("m1", "m2", 0.5, **NOW)), ""),
     "finding: one of two faults": (
         headline(Crash("n1", start=At(5)), ClockJump("n2", 1, start=At(5.5))),
         (
-            "After Crash n1 at 5 s: served: * of * calls of db were not served; the latest, from "
-            "n2: pod db-0 on n1 did not answer: host n1 was down, after the fault Crash('n1') "
-            "began."
+            "After Crash n1 at 5 s: served: * of * calls of db were not served; the latest, "
+            "from n2: timed out."
         ),
     ),
     "finding: neither of two faults": (
@@ -1608,21 +1889,18 @@ OTHERS = {
             ClockJump("n2", 1, start=At(2)),
             db=database(behaviour={"hang-seconds": 6}),
         ),
-        (
-            "served: * of * calls of db were not served; the latest, from n2: pod db-0 on n1 did "
-            "not answer, for an unknown reason."
-        ),
+        "served: * of * calls of db were not served; the latest, from n2: timed out.",
     ),
     "finding: the only step before it": (
         two_goals(database(**NO_IMAGE)),
-        "After Apply StatefulSet db at 0 s, 2 goals failed: 'one' and 'two'.",
+        (
+            "2 failures have the same cause, starting with one: 0 of 1 pods named db* run on "
+            "nodes that are up."
+        ),
     ),
     "finding: two goals with one root, after two steps": (
         headline(scale(0), Always("served, too", Served("db"), after=3)),
-        (
-            "2 failures have the same cause, starting with served, too: * of * calls of db were "
-            "not served."
-        ),
+        "After Scale db to 0 at 5 s, 2 goals failed: 'served, too' and 'served'.",
     ),
     "overload of processors": (
         overloaded("cpu"),

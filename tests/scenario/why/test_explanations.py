@@ -168,17 +168,68 @@ def later(*objects):
 
 
 LOST_NODES = {
-    "the only replica": (unserved(web(**PREFERS_N1), Crash("n1", start=At(5)), after=65), ""),
-    "not noticed yet": (unserved(web(**PREFERS_N1), Crash("n1", start=At(5))), ""),
-    "all replicas": (unserved(web(2, **PREFERS_N1), Crash("n1", start=At(5)), after=65), ""),
-    "the only node that fits": (unserved(web(**ON_N1), Crash("n1", start=At(5)), after=65), ""),
+    "the only replica": (
+        unserved(web(**PREFERS_N1), Crash("n1", start=At(5)), after=65),
+        "Trigger: the fault Crash('n1') began",
+        "Trigger: host n1 was down",
+        "Trigger: node n1 became not ready: Kubelet stopped posting node status",
+        "Blocker: pod web-* stays on the lost node n1 for 300 s",
+        "Blocker: because host n1 was down",
+        "Blocker: Deployment web has only one replica",
+        (
+            "Change: spec.template.spec.tolerations of Deployment web: give "
+            "node.kubernetes.io/unreachable fewer tolerationSeconds"
+        ),
+        "Change: spec.replicas of Deployment web: run two on different nodes",
+    ),
+    "not noticed yet": (
+        unserved(web(**PREFERS_N1), Crash("n1", start=At(5))),
+        "Trigger: the fault Crash('n1') began",
+        "Trigger: host n1 was down",
+        "Trigger: pod web-* on n1 did not answer, * times in all",
+        "Blocker: pod web-* stays on n1, whose loss Kubernetes has not noticed yet",
+        "Blocker: because host n1 was down",
+    ),
+    "all replicas": (
+        unserved(web(2, **PREFERS_N1), Crash("n1", start=At(5)), after=65),
+        "Trigger: the fault Crash('n1') began",
+        "Trigger: host n1 was down",
+        "Trigger: node n1 became not ready: Kubelet stopped posting node status",
+        "Blocker: pod web-* stays on the lost node n1 for 300 s, * times in all",
+        "Blocker: because host n1 was down",
+        "Blocker: Deployment web has all its pods on node n1",
+        (
+            "Change: spec.template.spec.tolerations of Deployment web: give "
+            "node.kubernetes.io/unreachable fewer tolerationSeconds"
+        ),
+        (
+            "Change: spec.template.spec.topologySpreadConstraints of Deployment web: spread "
+            "them over nodes"
+        ),
+    ),
+    "the only node that fits": (
+        unserved(web(**ON_N1), Crash("n1", start=At(5)), after=65),
+        "Trigger: the fault Crash('n1') began",
+        "Trigger: host n1 was down",
+        "Trigger: node n1 became not ready: Kubelet stopped posting node status",
+        "Blocker: pod web-* stays on the lost node n1 for 300 s, and fits no other node",
+        "Blocker: because host n1 was down",
+    ),
     "tolerated forever": (
         unready(
             web(tolerations=[{"operator": "Exists"}], **PREFERS_N1),
             Crash("n1", start=At(5)),
             after=65,
         ),
-        "",
+        "Trigger: the fault Crash('n1') began",
+        "Trigger: host n1 was down",
+        "Trigger: node n1 became not ready: Kubelet stopped posting node status",
+        "Blocker: pod web-* stays on the lost node n1 forever",
+        "Blocker: because host n1 was down",
+        (
+            "Change: spec.template.spec.tolerations of Deployment web: give "
+            "node.kubernetes.io/unreachable fewer tolerationSeconds"
+        ),
     ),
     "while the controllers are stopped": (
         failure(
@@ -187,17 +238,57 @@ LOST_NODES = {
             Crash("n1", start=At(5)),
             StopActor("m1/kube-controller-manager", **NOW),
         ),
-        "",
+        "Trigger: the fault Crash('n1') began",
+        "Trigger: host n1 was down",
+        "Blocker: pod web-* stays on n1, whose loss Kubernetes has not noticed yet",
+        "Blocker: because kube-controller-manager on m1 was stopped",
+        "Blocker: because the fault StopActor('m1/kube-controller-manager') began",
     ),
-    "not ready": (failure(NodesReady(), Crash("n1", start=At(5)), after=65), ""),
+    "not ready": (
+        failure(NodesReady(), Crash("n1", start=At(5)), after=65),
+        "Trigger: the fault Crash('n1') began",
+        "Trigger: host n1 was down",
+        "Trigger: node n1 became not ready: Kubelet stopped posting node status",
+    ),
 }
 SCHEDULING = {
-    "drained, with a selector": (unready(web(**ON_N1), Drain("n1", at_s=5)), ""),
+    "drained, with a selector": (
+        unready(web(**ON_N1), Drain("n1", at_s=5)),
+        "Trigger: the step Drain n1 began",
+        "Trigger: kubernetes-admin evicted pod web-*",
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 1 node(s) didn't match "
+            "Pod's node affinity/selector, 1 node(s) were unschedulable"
+        ),
+        "Blocker: because kubernetes-admin cordoned node n1",
+        "Blocker: because the step Drain n1 began",
+        "Blocker: because on n2: node(s) didn't match Pod's node affinity/selector",
+        (
+            "Change: spec.template.spec.nodeSelector of Deployment web: let it select further "
+            "nodes, or label some"
+        ),
+    ),
     "too big, beside a cordoned node": (
         unready(web(container=requests("300")), Cordon("n2", at_s=1)),
-        "",
+        "Blocker: pod web-* is pending: 0/2 nodes are available: 2 Insufficient cpu",
+        "Blocker: because on n1 and n2: Insufficient cpu",
+        (
+            "Change: spec.template.spec.containers[0].resources.requests of Deployment web: "
+            "request less, or add nodes"
+        ),
     ),
-    "too big for the node that it selects": (unready(web(container=requests("300"), **ON_N1)), ""),
+    "too big for the node that it selects": (
+        unready(web(container=requests("300"), **ON_N1)),
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 1 Insufficient cpu, 1 "
+            "node(s) didn't match Pod's node affinity/selector"
+        ),
+        "Blocker: because on n1: Insufficient cpu",
+        (
+            "Change: spec.template.spec.containers[0].resources.requests of Deployment web: "
+            "request less, or add nodes"
+        ),
+    ),
     "label removed": (
         unready(
             Patch("n1", kind="nodes", patch={"metadata": {"labels": {"disk": "ssd"}}}, at_s=0),
@@ -205,7 +296,22 @@ SCHEDULING = {
             label("n1", disk=None),
             PODS,
         ),
-        "",
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 2 node(s) didn't match "
+            "Pod's node affinity/selector"
+        ),
+        "Blocker: because on n1 and n2: node(s) didn't match Pod's node affinity/selector",
+        (
+            "Blocker: because kubernetes-admin changed metadata.labels.disk from ssd to nothing "
+            "of node n1"
+        ),
+        "Blocker: because the step Patch n1 began",
+        (
+            "Change: spec.template.spec.nodeSelector of Deployment web: let it select further "
+            "nodes, or label some"
+        ),
     ),
     "tainted": (
         unready(
@@ -218,7 +324,20 @@ SCHEDULING = {
             ),
             PODS,
         ),
-        "",
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 1 node(s) didn't match "
+            "Pod's node affinity/selector, 1 node(s) had untolerated taint(s)"
+        ),
+        "Blocker: because it does not tolerate the taint old:NoSchedule of node n1",
+        "Blocker: because kubernetes-admin gave node n1 the taint old:NoSchedule",
+        "Blocker: because the step Patch n1 began",
+        "Blocker: because on n2: node(s) didn't match Pod's node affinity/selector",
+        (
+            "Change: spec.template.spec.nodeSelector of Deployment web: let it select further "
+            "nodes, or label some"
+        ),
     ),
     "tainted from the start": (
         unready(
@@ -227,14 +346,29 @@ SCHEDULING = {
                 PLAIN, pools=(attrs.evolve(PLAIN.pools[0], taints=(("gpu", "", "NoSchedule"),)),)
             ),
         ),
-        "",
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 2 node(s) had untolerated "
+            "taint(s)"
+        ),
+        "Blocker: because it does not tolerate the taint gpu:NoSchedule of node n1",
+        "Change: spec.template.spec.tolerations of Deployment web: tolerate that taint",
     ),
     "scaled beyond its anti-affinity": (
         unready(
             web(2, affinity={"podAntiAffinity": {REQUIRED: [OF_WEB]}}),
             Scale("web", replicas=3, at_s=5),
         ),
-        "",
+        "Trigger: the step Scale web to 3 began",
+        "Trigger: kubernetes-admin changed spec.replicas from 2 to 3 of Deployment web",
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 2 node(s) didn't match pod "
+            "anti-affinity rules"
+        ),
+        "Blocker: because on n1 and n2: node(s) didn't match pod anti-affinity rules",
+        (
+            "Change: spec.template.spec.affinity.podAntiAffinity of Deployment web: make it a "
+            "preference, or add nodes"
+        ),
     ),
     "spread over a cordoned node": (
         unready(
@@ -247,19 +381,68 @@ SCHEDULING = {
             Cordon("n2", at_s=3),
             Scale("web", replicas=4, at_s=5),
         ),
-        "",
+        "Trigger: the step Scale web to 4 began",
+        "Trigger: kubernetes-admin changed spec.replicas from 2 to 4 of Deployment web",
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 1 node(s) didn't match pod "
+            "topology spread constraints, 1 node(s) were unschedulable"
+        ),
+        "Blocker: because on n1: node(s) didn't match pod topology spread constraints",
+        "Blocker: because kubernetes-admin cordoned node n2",
+        "Blocker: because the step Cordon n2 began",
+        (
+            "Change: spec.template.spec.topologySpreadConstraints of Deployment web: use "
+            "whenUnsatisfiable: ScheduleAnyway, or add nodes where they lack"
+        ),
     ),
     "no scheduler": (
         unready(web(), StopActor("m1/kube-scheduler", start=At(4), end=For(99)), PODS),
-        "",
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        "Blocker: pod web-* is pending: no scheduler has looked at it yet",
+        "Blocker: because kube-scheduler on m1 was stopped",
+        "Blocker: because the fault StopActor('m1/kube-scheduler') began",
     ),
     "no class for its template": (
         unready(
             with_spec(web(make=stateful_set), volumeClaimTemplates=[claim(storageClassName="fast")])
         ),
-        "",
+        (
+            "Blocker: pod web-0 is pending: PVC data-web-0 is not bound: "
+            'storageclass.storage.k8s.io "fast" not found'
+        ),
+        (
+            "Change: spec.volumeClaimTemplates[0].spec.storageClassName of StatefulSet web: "
+            "create the StorageClass fast, check its provisioner, or name another class"
+        ),
     ),
-    "full disk": (unready(web(**ON_N1), DiskFull("n1", **NOW), after=30), ""),
+    "full disk": (
+        unready(web(**ON_N1), DiskFull("n1", **NOW), after=30),
+        "Trigger: the fault DiskFull('n1') began",
+        "Trigger: the disk of n1 was full",
+        (
+            "Trigger: the kubelet of n1 ended pod web-*: The node was low on resource: "
+            "ephemeral-storage. Threshold quantity..."
+        ),
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 1 node(s) didn't match "
+            "Pod's node affinity/selector, 1 node(s) had untolerated taint(s)"
+        ),
+        (
+            "Blocker: because it does not tolerate the taint "
+            "node.kubernetes.io/disk-pressure:NoSchedule of node n1"
+        ),
+        (
+            "Blocker: because the node controller gave node n1 the taint "
+            "node.kubernetes.io/disk-pressure:NoSchedule"
+        ),
+        "Blocker: because the disk of n1 was full",
+        "Blocker: because on n2: node(s) didn't match Pod's node affinity/selector",
+        (
+            "Change: spec.template.spec.nodeSelector of Deployment web: let it select further "
+            "nodes, or label some"
+        ),
+    ),
     "preempted": (
         unready(
             URGENT,
@@ -275,18 +458,64 @@ SCHEDULING = {
                 at_s=5,
             ),
         ),
-        "",
+        "Trigger: the step Apply Pod high began",
+        (
+            "Trigger: pod high of priority 1000 needed the resources of pod web-*, which has "
+            "priority 0"
+        ),
+        "Trigger: the scheduler preempted pod web-* on node n1",
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 1 Insufficient cpu, 1 "
+            "node(s) didn't match Pod's node affinity/selector"
+        ),
+        "Blocker: because on n1: Insufficient cpu",
+        "Blocker: because on n2: node(s) didn't match Pod's node affinity/selector",
+        (
+            "Change: spec.template.spec.containers[0].resources.requests of Deployment web: "
+            "request less, or add nodes"
+        ),
+        (
+            "Change: spec.template.spec.nodeSelector of Deployment web: let it select further "
+            "nodes, or label some"
+        ),
+        (
+            "Change: spec.priorityClassName of pod high: do not let it take the resources of "
+            "pods with priority 0"
+        ),
     ),
-    "forbidden to be pending": (failure(Not(Pending("web")), web(container=requests("300"))), ""),
+    "forbidden to be pending": (
+        failure(Not(Pending("web")), web(container=requests("300"))),
+        "Blocker: pod web-* is pending: 0/2 nodes are available: 2 Insufficient cpu",
+        "Blocker: because on n1 and n2: Insufficient cpu",
+        (
+            "Change: spec.template.spec.containers[0].resources.requests of Deployment web: "
+            "request less, or add nodes"
+        ),
+    ),
 }
 REFUSALS = {
     "quota": (
         unready(web(), later(other("ResourceQuota", "q", spec={"hard": {"pods": "0"}})), PODS),
-        "",
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        (
+            'Blocker: ReplicaSet web-* could not create a pod: Error creating: pods "web-*" is '
+            "forbidden: exceeded quota: q, requested: pods=1, used: pods=0, limited: pods=0"
+        ),
+        "Blocker: because the step Apply ResourceQuota q began",
+        "Change: spec.hard of ResourceQuota q: leave room for the pods, also during a rollout",
     ),
     "quota that needs requests": (
         unready(web(), later(other("ResourceQuota", "q", spec={"hard": {"cpu": "9"}})), PODS),
-        "",
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        (
+            'Blocker: ReplicaSet web-* could not create a pod: Error creating: pods "web-*" is '
+            "forbidden: failed quota: q: must specify cpu for: web"
+        ),
+        "Blocker: because the step Apply ResourceQuota q began",
+        "Change: spec.hard of ResourceQuota q: leave room for the pods, also during a rollout",
+        ("Change: spec.template.spec.containers[0].resources of Deployment web: make them comply"),
     ),
     "LimitRange": (
         unready(
@@ -313,7 +542,15 @@ REFUSALS = {
             ),
             PODS,
         ),
-        "",
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        (
+            'Blocker: ReplicaSet web-* could not create a pod: Error creating: pods "web-*" is '
+            "forbidden: minimum cpu usage per Container is 3, but request is 2"
+        ),
+        "Blocker: because the step Apply LimitRange wide, LimitRange narrow began",
+        "Change: spec.limits[0].min of LimitRange narrow: let it admit the pods",
+        ("Change: spec.template.spec.containers[0].resources of Deployment web: make them comply"),
     ),
     "Pod Security": (
         unready(
@@ -321,9 +558,39 @@ REFUSALS = {
             label("default", "namespaces", **{"pod-security.kubernetes.io/enforce": "restricted"}),
             PODS,
         ),
-        "",
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        (
+            'Blocker: ReplicaSet web-* could not create a pod: Error creating: pods "web-*" is '
+            "forbidden: violates PodSecurity ..."
+        ),
+        (
+            "Blocker: because kubernetes-admin changed "
+            "metadata.labels.pod-security.kubernetes.io/enforce from nothing to restricted of "
+            "Namespace default"
+        ),
+        "Blocker: because the step Patch default began",
+        (
+            "Change: metadata.labels[pod-security.kubernetes.io/enforce] of Namespace default: "
+            "enforce a lower level"
+        ),
+        (
+            "Change: spec.template.spec.containers[0].securityContext of Deployment web: set "
+            "what the message lists"
+        ),
     ),
-    "no ServiceAccount": (unready(web(serviceAccountName="worker")), ""),
+    "no ServiceAccount": (
+        unready(web(serviceAccountName="worker")),
+        (
+            'Blocker: ReplicaSet web-* could not create a pod: Error creating: pods "web-*" is '
+            "forbidden: error looking up service account default/worker: serviceaccount "
+            '"worker" not found'
+        ),
+        (
+            "Change: spec.template.spec.serviceAccountName of Deployment web: create worker, or "
+            "name another one"
+        ),
+    ),
     "ServiceAccount deleted": (
         unready(
             other("ServiceAccount", "worker"),
@@ -331,7 +598,15 @@ REFUSALS = {
             delete("worker", "serviceaccounts", at_s=3),
             PODS,
         ),
-        "",
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        (
+            'Blocker: ReplicaSet web-* could not create a pod: Error creating: pods "web-*" is '
+            "forbidden: error looking up service account default/worker: serviceaccount "
+            '"worker" not found'
+        ),
+        "Blocker: because kubernetes-admin deleted ServiceAccount worker",
+        "Blocker: because the step Delete worker began",
     ),
     "webhook": (
         unready(
@@ -354,7 +629,17 @@ REFUSALS = {
             ),
             PODS,
         ),
-        "",
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        (
+            "Blocker: ReplicaSet web-* could not create a pod: Error creating: Internal error "
+            'occurred: failed calling webhook "gate.example.com": failed to call webhook: ...'
+        ),
+        "Blocker: because the step Apply ValidatingWebhookConfiguration gate began",
+        (
+            "Change: webhooks[0].failurePolicy of ValidatingWebhookConfiguration gate: make its "
+            "server answer, or use Ignore"
+        ),
     ),
     "admission policy": (
         unready(
@@ -378,12 +663,40 @@ REFUSALS = {
             ),
             PODS,
         ),
-        "",
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        (
+            'Blocker: ReplicaSet web-* could not create a pod: Error creating: pods "web-*" is '
+            "forbidden: ValidatingAdmissionPolicy 'none' with binding 'none' denied request: "
+            "failed expression: false"
+        ),
+        (
+            "Blocker: because the step Apply ValidatingAdmissionPolicy none, "
+            "ValidatingAdmissionPolicyBinding none began"
+        ),
+        (
+            "Change: spec.validations of ValidatingAdmissionPolicy none: let it admit the "
+            "object, or make that comply"
+        ),
     ),
-    "budget": (stuck_drain(web(**PREFERS_N1), disruption_budget("web", 1)), ""),
+    "budget": (
+        stuck_drain(web(**PREFERS_N1), disruption_budget("web", 1)),
+        "Trigger: the step Drain n1 began",
+        (
+            "Blocker: the step Drain n1 is refused: Cannot evict pod as it would violate the "
+            "pod's disruption budget. The disruption budget web needs 1 healthy pods and has 1 "
+            "currently"
+        ),
+        (
+            "Change: spec.minAvailable of PodDisruptionBudget web: let it allow an eviction, or "
+            "run more ready replicas"
+        ),
+    ),
     "finalizer": (
         stuck_drain(pod() | {"metadata": {"name": "db", "finalizers": ["example.com/keep"]}}),
-        "",
+        "Trigger: the step Drain n1 began",
+        "Blocker: pod db is being deleted",
+        "Change: metadata.finalizers of pod db: remove it, or run its controller",
     ),
     "stuck volume": (
         stuck_drain(
@@ -391,15 +704,29 @@ REFUSALS = {
             pod(nodeName="", **USES_CLAIM, **ON_N1),
             VolumeStuck("default/data", start=At(4), end=For(99)),
         ),
-        "",
+        "Trigger: the step Drain n1 began",
+        "Blocker: pod db is being deleted",
+        "Blocker: because its volume has failed",
+        "Blocker: because the fault VolumeStuck('default/data') began",
     ),
-    "long hook": (stuck_drain(pod(container=hook(sleep={"seconds": 25}))), ""),
+    "long hook": (
+        stuck_drain(pod(container=hook(sleep={"seconds": 25}))),
+        "Trigger: the step Drain n1 began",
+        "Blocker: pod db is being deleted",
+        "Change: spec.containers[0].lifecycle.preStop of pod db: shorten it",
+    ),
     "stalled etcd": (
         attrs.evolve(
             stuck_drain(StalledDisk("m1", start=At(4), end=For(99))),
             topology=Topology.of(1, 1, dns_replicas=0),
         ),
-        "",
+        "Trigger: the step Drain n1 began",
+        (
+            "Blocker: the step Drain n1 is refused: Timeout: etcd has not answered a write: it "
+            "may have happened, may happen yet, or never will"
+        ),
+        "Blocker: because the disk of m1 held etcd up",
+        "Blocker: because the fault StalledDisk('m1') began",
     ),
 }
 CONTAINERS = {
@@ -409,7 +736,23 @@ CONTAINERS = {
             rollout(**{"up-seconds": 30}),
             after=20,
         ),
-        "",
+        "Trigger: the step SetImage web began",
+        "Trigger: kubernetes-admin changed ... of Deployment web",
+        (
+            "Blocker: pod web-* is running and not ready: CrashLoopBackOff: container web ended "
+            "with Completed, exit code 0"
+        ),
+        (
+            "Blocker: because the kubelet killed container web of pod web-*, as its liveness "
+            "probe had failed"
+        ),
+        "Blocker: because Unhealthy: Liveness probe failed: ...",
+        "Blocker: because container web has the behaviour up-seconds: 30",
+        "Blocker: because kubernetes-admin changed ... of Deployment web",
+        (
+            "Change: spec.template.spec.containers[0].livenessProbe of Deployment web: let it "
+            "wait for the start, with a startupProbe or a higher failureThreshold"
+        ),
     ),
     "flaky liveness probe": (
         failure(
@@ -418,7 +761,17 @@ CONTAINERS = {
             after=0,
             until=12,
         ),
-        "",
+        "Trigger: container web has the behaviour liveness-failure: 1",
+        "Trigger: Unhealthy: Liveness probe failed: HTTP probe failed with statuscode: 503",
+        (
+            "Trigger: the kubelet killed container web of pod web-*, as its liveness probe had "
+            "failed"
+        ),
+        (
+            "Change: spec.template.metadata.annotations[behaviour.kactors.dev/liveness-failure] "
+            "of Deployment web: fix the program that this behaviour stands for, or roll it "
+            "back"
+        ),
     ),
     "out of memory": (
         not_rolled_out(
@@ -429,7 +782,18 @@ CONTAINERS = {
             rollout(**{"memory-bytes": 10**9}),
             after=20,
         ),
-        "",
+        "Trigger: the step SetImage web began",
+        "Trigger: kubernetes-admin changed ... of Deployment web",
+        (
+            "Blocker: pod web-* is running and not ready: CrashLoopBackOff: container web ended "
+            "with OOMKilled, exit code 137"
+        ),
+        "Blocker: because container web has the behaviour memory-bytes: 1000000000",
+        "Blocker: because kubernetes-admin changed ... of Deployment web",
+        (
+            "Change: spec.template.spec.containers[0].resources.limits.memory of Deployment "
+            "web: raise the limit, or use less memory"
+        ),
     ),
     "killed by a fault, after an earlier one": (
         unready(
@@ -438,7 +802,13 @@ CONTAINERS = {
             KillContainers("default/app=web", start=At(20), end=For(99)),
             after=25,
         ),
-        "",
+        "Trigger: the fault KillContainers('default/app=web') began",
+        "Trigger: container web of pod web-* was killed",
+        (
+            "Blocker: pod web-* is running and not ready: CrashLoopBackOff: container web ended "
+            "with Error, exit code 137"
+        ),
+        "Blocker: because container web of pod web-* was killed",
     ),
     "cut off from its probes": (
         unready(
@@ -446,15 +816,30 @@ CONTAINERS = {
             PodPartition("default/app=web", spare_node=False, **NOW),
             after=15,
         ),
-        "",
+        "Trigger: the fault PodPartition('default/app=web') began",
+        "Blocker: pod web-* is running and not ready: Unhealthy: Readiness probe failed: ...",
+        "Blocker: because packets were lost or delayed in a pod's network",
+        "Blocker: because the fault PodPartition('default/app=web') began",
     ),
     "probe of a port without a name": (
         unready(web(container={"readinessProbe": {"httpGet": {"port": "http"}}})),
-        "",
+        (
+            "Blocker: pod web-* is running and not ready: Unhealthy: Readiness probe errored "
+            "and resulted in unknown state: port http not found"
+        ),
+        (
+            "Change: spec.template.spec.containers[0].readinessProbe of Deployment web: give it "
+            "a port that the container declares"
+        ),
     ),
     "failing hook": (
         unready(web(container={"lifecycle": {"postStart": {"exec": {"command": ["false"]}}}})),
-        "",
+        "Blocker: pod web-* is running and not ready: containers with unready status: [web]",
+        "Blocker: because the postStart hook of container web of pod web-* failed",
+        (
+            "Change: spec.template.spec.containers[0].lifecycle.postStart of Deployment web: "
+            "correct the hook"
+        ),
     ),
     "endless init container": (
         unready(
@@ -463,32 +848,93 @@ CONTAINERS = {
                 initContainers=[{"name": "setup", "image": "setup:1"}],
             )
         ),
-        "",
+        "Blocker: pod web-* is pending: containers with unready status: [web]",
+        "Blocker: because container setup has the behaviour run-seconds: never",
+        (
+            "Change: "
+            "spec.template.metadata.annotations[behaviour.kactors.dev/run-seconds.setup] of "
+            "Deployment web: fix the program that this behaviour stands for, or roll it back"
+        ),
     ),
     "ConfigMap deleted": (
         unready(
             SETTINGS, web(container=USES_SETTINGS), delete("settings", "configmaps", at_s=3), PODS
         ),
-        "",
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        'Blocker: pod web-* is pending: Failed: Error: configmap "settings" not found',
+        "Blocker: because kubernetes-admin deleted ConfigMap settings",
+        "Blocker: because the step Delete settings began",
     ),
-    "no key": (unready(SETTINGS | {"data": {}}, web(container=USES_MODE)), ""),
+    "no key": (
+        unready(SETTINGS | {"data": {}}, web(container=USES_MODE)),
+        (
+            "Blocker: pod web-* is pending: Failed: Error: couldn't find key mode in ConfigMap "
+            "default/settings"
+        ),
+        (
+            "Change: spec.template.spec.containers[0].env[0].valueFrom.configMapKeyRef.key of "
+            "Deployment web: add this key to settings, or name another one"
+        ),
+    ),
     "key removed": (
         unready(SETTINGS, web(container=USES_MODE), later(SETTINGS | {"data": {}}), PODS),
-        "",
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        (
+            "Blocker: pod web-* is pending: Failed: Error: couldn't find key mode in ConfigMap "
+            "default/settings"
+        ),
+        (
+            "Blocker: because kubernetes-admin changed data from {'mode': 'a'} to nothing of "
+            "ConfigMap settings"
+        ),
+        "Blocker: because the step Apply ConfigMap settings began",
     ),
     "no Secret for a volume": (
         unready(web(volumes=[{"name": "tls", "secret": {"secretName": "tls"}}])),
-        "",
+        (
+            'Blocker: pod web-* is pending: FailedMount: MountVolume.SetUp failed: secret "tls" '
+            "not found in default"
+        ),
+        (
+            "Change: spec.template.spec.volumes[0].secret.secretName of Deployment web: create "
+            "tls, or name another one"
+        ),
     ),
     "never pulled": (
         unready(web(behaviour={"pull-seconds": 1}, container={"imagePullPolicy": "Never"})),
-        "",
+        (
+            'Blocker: pod web-* is pending: ErrImageNeverPull: Container image "web:1" is not '
+            "present with pull policy of Never"
+        ),
+        (
+            "Change: spec.template.spec.containers[0].imagePullPolicy of Deployment web: let "
+            "the kubelet pull the image"
+        ),
     ),
-    "flaky registry": (unready(web(behaviour={"pull-seconds": 1, "pull-failure": 1})), ""),
-    "root": (unready(web(securityContext={"runAsNonRoot": True, "runAsUser": 0})), ""),
+    "flaky registry": (
+        unready(web(behaviour={"pull-seconds": 1, "pull-failure": 1})),
+        'Blocker: pod web-* is pending: Failed: Failed to pull image "web:1": ...',
+        "Blocker: because container web has the behaviour pull-failure: 1",
+    ),
+    "root": (
+        unready(web(securityContext={"runAsNonRoot": True, "runAsUser": 0})),
+        (
+            "Blocker: pod web-* is pending: Failed: Error: container's runAsUser breaks "
+            "non-root policy ..."
+        ),
+        (
+            "Change: spec.template.spec.securityContext of Deployment web: give a runAsUser "
+            "other than 0"
+        ),
+    ),
     "lost volume": (
         unready(claim(), web(**USES_CLAIM), VolumeLost("default/data", start=At(0), end=For(99))),
-        "",
+        "Trigger: the fault VolumeLost('default/data') began",
+        "Trigger: its volume has failed",
+        "Blocker: pod web-* is pending: FailedMount: MountVolume.SetUp failed: volume ...",
+        "Blocker: because its volume has failed",
     ),
     "volume of the old pod": (
         not_rolled_out(
@@ -500,52 +946,122 @@ CONTAINERS = {
             on=ONE_ZONE,
             after=30,
         ),
-        "",
+        "Trigger: the step SetImage web began",
+        (
+            "Trigger: kubernetes-admin changed spec.template.spec.containers[web].image from "
+            "web:1 to web:2 of Deployment web"
+        ),
+        "Blocker: pod web-* is pending: FailedAttachVolume: Multi-Attach error for volume ...",
+        "Change: spec.strategy of Deployment web: use Recreate, or a ReadWriteMany volume",
     ),
 }
 WORKLOADS = {
-    "scaled to zero": (unserved(web(), Scale("web", replicas=0, at_s=5)), ""),
-    "deleted": (unserved(web(), delete("web", "deployments")), ""),
+    "scaled to zero": (
+        unserved(web(), Scale("web", replicas=0, at_s=5)),
+        "Trigger: the step Scale web to 0 began",
+        "Trigger: kubernetes-admin changed spec.replicas from 1 to 0 of Deployment web",
+        (
+            "Trigger: the Deployment controller changed spec.replicas from 1 to 0 of ReplicaSet "
+            "web-*"
+        ),
+        "Trigger: the ReplicaSet controller deleted pod web-*",
+        "Blocker: Deployment web has 0 replicas",
+        "Blocker: because kubernetes-admin changed spec.replicas from 1 to 0 of Deployment web",
+        "Change: spec.replicas of Deployment web: raise it",
+    ),
+    "deleted": (
+        unserved(web(), delete("web", "deployments")),
+        "Trigger: the step Delete web began",
+        "Trigger: kubernetes-admin deleted Deployment web",
+        "Blocker: Deployment web no longer exists",
+    ),
     "held down by its autoscaler": (
         failure(
             Ready("web", 3), web(3, container=requests("100m")), autoscaler("web", 1, 2), after=20
         ),
-        "",
+        "Blocker: HorizontalPodAutoscaler web keeps 2 replicas",
+        "Change: spec.maxReplicas of HorizontalPodAutoscaler web: raise it",
     ),
     "paused": (
         not_rolled_out(web(), Patch("web", patch={"spec": {"paused": True}}, at_s=3), rollout()),
-        "",
+        "Trigger: the step SetImage web began",
+        (
+            "Trigger: kubernetes-admin changed spec.template.spec.containers[web].image from "
+            "web:1 to web:2 of Deployment web"
+        ),
+        "Blocker: Deployment web is paused",
+        (
+            "Blocker: because kubernetes-admin changed spec.paused from nothing to True of "
+            "Deployment web"
+        ),
+        "Blocker: because the step Patch web began",
+        "Change: spec.paused of Deployment web: remove it",
     ),
     "updated only on deletion": (
         not_rolled_out(
             with_spec(web(make=stateful_set), updateStrategy={"type": "OnDelete"}),
             attrs.evolve(rollout(), kind="statefulsets"),
         ),
-        "",
+        "Trigger: the step SetImage web began",
+        (
+            "Trigger: kubernetes-admin changed spec.template.spec.containers[web].image from "
+            "web:1 to web:2 of StatefulSet web"
+        ),
+        "Blocker: StatefulSet web keeps old pods in a rollout",
+        "Change: spec.updateStrategy of StatefulSet web: use RollingUpdate without a partition",
     ),
     "recreated": (
         unserved(web(2, strategy={"type": "Recreate"}), rollout(**{"pull-seconds": 30})),
-        "",
+        "Trigger: the step SetImage web began",
+        "Trigger: kubernetes-admin changed ... of Deployment web",
+        (
+            "Trigger: the Deployment controller changed spec.replicas from 2 to 0 of ReplicaSet "
+            "web-*"
+        ),
+        "Trigger: the ReplicaSet controller deleted pod web-*, * times in all",
+        'Blocker: pod web-* is pending: Pulling image "web:2", * times in all',
+        "Blocker: because container web has the behaviour pull-seconds: 30",
+        "Blocker: because kubernetes-admin changed ... of Deployment web",
+        "Blocker: Deployment web stops all its pods before it starts a new one",
+        "Change: spec.strategy of Deployment web: use RollingUpdate with maxUnavailable: 0",
     ),
     "no controllers": (
         not_rolled_out(
             web(), StopActor("m1/kube-controller-manager", start=At(4), end=For(99)), rollout()
         ),
-        "",
+        "Trigger: the step SetImage web began",
+        (
+            "Trigger: kubernetes-admin changed spec.template.spec.containers[web].image from "
+            "web:1 to web:2 of Deployment web"
+        ),
+        "Blocker: the controllers do not act on Deployment web",
+        "Blocker: because kube-controller-manager on m1 was stopped",
+        "Blocker: because the fault StopActor('m1/kube-controller-manager') began",
     ),
-    "bare pod deleted": (failure(Running("db", 1), pod(), delete("db")), ""),
+    "bare pod deleted": (
+        failure(Running("db", 1), pod(), delete("db")),
+        "Trigger: the step Delete db began",
+        "Trigger: kubernetes-admin deleted pod db",
+        "Blocker: pod db has no controller that replaces it",
+    ),
     "DaemonSet without a node": (
         failure(
             Running("agent", 1),
             daemon_set("agent", template=pod_template("agent", nodeSelector={"disk": "ssd"})),
         ),
-        "",
+        "Blocker: DaemonSet agent fits no node",
+        "Change: spec.template.spec.nodeSelector of DaemonSet agent: let it fit one",
     ),
     "Job out of time": (
         failure(Completed("work"), job("work", 1, seconds=30, activeDeadlineSeconds=5)),
-        "",
+        "Blocker: Job work has given up: Job was active longer than specified deadline",
+        "Change: spec.activeDeadlineSeconds of Job work: allow for more",
     ),
-    "Job suspended": (failure(Completed("work"), job("work", 1, suspend=True)), ""),
+    "Job suspended": (
+        failure(Completed("work"), job("work", 1, suspend=True)),
+        "Blocker: Job work is suspended",
+        "Change: spec.suspend of Job work: remove it",
+    ),
     "a pod was deleted and replaced long before": (
         unready(
             web(2),
@@ -553,7 +1069,13 @@ WORKLOADS = {
             KillContainers("default/app=web?count=1", start=At(15), end=For(99)),
             after=20,
         ),
-        "",
+        "Trigger: the fault KillContainers('default/app=web?count=1') began",
+        "Trigger: container web of pod web-* was killed",
+        (
+            "Blocker: pod web-* is running and not ready: CrashLoopBackOff: container web ended "
+            "with Error, exit code 137"
+        ),
+        "Blocker: because container web of pod web-* was killed",
     ),
     "a neighbour with its name as a prefix is broken": (
         failure(
@@ -563,7 +1085,10 @@ WORKLOADS = {
             Crash("n1", start=At(5)),
             Crash("n2", start=At(5)),
         ),
-        "",
+        "Trigger: the fault Crash('n2') began",
+        "Trigger: host n2 was down",
+        "Blocker: pod web-* stays on n2, whose loss Kubernetes has not noticed yet",
+        "Blocker: because host n2 was down",
     ),
     "equal deletions": (
         failure(
@@ -573,37 +1098,80 @@ WORKLOADS = {
             until=8,
             on=Topology.of(1, 2, detail="fast"),
         ),
-        "",
+        "Trigger: the fault DeletePods('kube-system/') began",
+        "Trigger: a fault deleted pod kube-system/coredns-*, * times in all",
     ),
     "only the part that fails": (
         failure(
             AllOf([Leads("etcd"), AnyOf([Leads("scheduler")])]),
             StopActor("m1/kube-scheduler", **NOW),
         ),
-        "",
+        "Trigger: the fault StopActor('m1/kube-scheduler') began",
+        "Trigger: kube-scheduler on m1 was stopped",
     ),
 }
 CALLS = {
-    "ingress policy": (unserved(web(**ON_N1), later(policy(policyTypes=["Ingress"]))), ""),
+    "ingress policy": (
+        unserved(web(**ON_N1), later(policy(policyTypes=["Ingress"]))),
+        "Trigger: the step Apply NetworkPolicy deny began",
+        "Blocker: NetworkPolicy deny forbids the call to pod web-*, * times in all",
+        "Blocker: because the step Apply NetworkPolicy deny began",
+        "Change: spec.ingress of NetworkPolicy deny: allow this client and port 8080",
+    ),
     "selector changed": (
         unserved(
             web(),
             Patch("web", kind="services", patch={"spec": {"selector": {"app": "wbe"}}}, at_s=5),
         ),
-        "",
+        "Trigger: the step Patch web began",
+        "Trigger: kubernetes-admin changed spec.selector.app from web to wbe of Service web",
+        "Blocker: no address behind Service web: it selects no pod, * times in all",
+        (
+            "Blocker: because kubernetes-admin changed spec.selector.app from web to wbe of "
+            "Service web"
+        ),
+        "Change: spec.selector of Service web: give it the labels of the pods",
     ),
     "port of the pods changed": (
         unserved(web(), later(web(container={"ports": [{"containerPort": 9090}]}))),
-        "",
+        "Trigger: the step Apply Deployment web began",
+        (
+            "Trigger: kubernetes-admin changed "
+            "spec.template.spec.containers[web].ports[0].containerPort from 8080 to 9090 of "
+            "Deployment web"
+        ),
+        "Blocker: pod web-* on n2 does not listen on port 8080, * times in all",
+        (
+            "Blocker: because kubernetes-admin changed "
+            "spec.template.spec.containers[web].ports[0].containerPort from 8080 to 9090 of "
+            "Deployment web"
+        ),
+        (
+            "Change: spec.template.spec.containers[0].ports of Deployment web: declare the "
+            "Service's targetPort"
+        ),
     ),
-    "no readiness probe": (unserved(web(), rollout(**{"up-seconds": 30})), ""),
+    "no readiness probe": (
+        unserved(web(), rollout(**{"up-seconds": 30})),
+        "Trigger: the step SetImage web began",
+        "Trigger: kubernetes-admin changed ... of Deployment web",
+        "Blocker: pod web-* on n1 got calls before it listened on port 8080, * times in all",
+        "Blocker: because container web has the behaviour up-seconds: 30",
+        "Blocker: because kubernetes-admin changed ... of Deployment web",
+        "Change: spec.template.spec.containers[0].readinessProbe of Deployment web: add one",
+    ),
     "the only pod starts slowly": (
         unserved(
             web(behaviour={"up-seconds": 6}),
             DeletePods("default/app=web?count=1", start=At(10)),
             after=13,
         ),
-        "",
+        "Trigger: the fault DeletePods('default/app=web?count=1') began",
+        "Trigger: a fault deleted pod web-*",
+        "Blocker: pod web-* on n2 got calls before it listened on port 8080, * times in all",
+        "Blocker: because container web has the behaviour up-seconds: 6",
+        "Blocker: Deployment web has only one replica",
+        "Change: spec.replicas of Deployment web: run two on different nodes",
     ),
     "all pods deleted": (
         unserved(
@@ -611,7 +1179,10 @@ CALLS = {
             DeletePods("default/app=web", start=At(15)),
             after=16,
         ),
-        "",
+        (
+            "Blocker: the proxy of n2 was behind on Service web: pod web-* was ready, but had "
+            "no rule yet, * times in all"
+        ),
     ),
     "container killed": (
         unserved(
@@ -619,7 +1190,9 @@ CALLS = {
             KillContainers("default/app=web?count=1", start=At(12.5), end=For(3)),
             period_s=0.05,
         ),
-        "",
+        "Trigger: the fault KillContainers('default/app=web?count=1') began",
+        "Trigger: container web of pod web-* was killed",
+        "Trigger: pod web-* on n2 refused the call",
     ),
     "no preStop hook": (
         unserved(
@@ -628,15 +1201,43 @@ CALLS = {
             period_s=0.01,
             until=18,
         ),
-        "",
+        "Trigger: the step SetImage web began",
+        "Trigger: kubernetes-admin changed ... of Deployment web",
+        (
+            "Trigger: the Deployment controller changed spec.replicas from 2 to 1 of ReplicaSet "
+            "web-*"
+        ),
+        "Trigger: the ReplicaSet controller deleted pod web-*",
+        "Blocker: the proxy of n2 still sent calls to the deleted pod web-*, * times in all",
+        "Blocker: because the ReplicaSet controller deleted pod web-*",
+        (
+            "Blocker: pod web-* on n2 had stopped, but the proxy of n2 still sent calls to it, "
+            "* times in all"
+        ),
+        "Blocker: because the ReplicaSet controller deleted pod web-*",
+        (
+            "Change: spec.template.spec.containers[0].lifecycle.preStop of Deployment web: let "
+            "the pod serve on, with `sleep: {seconds: 5}`"
+        ),
     ),
     "node rebooted": (
         unserved(web(**ON_N1), Bounce("n1", start=At(11), end=For(0.5)), period_s=0.2),
-        "",
+        "Trigger: the fault Bounce('n1') began",
+        "Trigger: host n1 was down until 11.5 s",
+        "Trigger: container web of pod web-* was lost with its host",
+        "Trigger: pod web-* no longer had its address on n1, * times in all",
+        (
+            "Blocker: the proxy of n2 was behind on Service web: pod web-* was ready, but had "
+            "no rule yet"
+        ),
+        "Blocker: pod web-* is running and not ready: containers with unready status: [web]",
+        "Blocker: because container web of pod web-* was lost with its host",
     ),
     "messages dropped": (
         unserved(web(**ON_N1), Drop(Messages(source="n2/*", target="n1/network"), **NOW)),
-        "",
+        "Trigger: the fault Drop(Messages(source='n2/*', target='n1/network')) began",
+        "Trigger: messages were withheld",
+        "Trigger: pod web-* on n1 did not answer, * times in all",
     ),
     "slow": (
         failure(
@@ -646,7 +1247,9 @@ CALLS = {
             Calls(ADDRESS, ["n2"]),
             PodDelay("default/app=web", Constant(0.1), **NOW),
         ),
-        "",
+        "Trigger: the fault PodDelay('default/app=web', Constant(seconds=0.1)) began",
+        "Trigger: packets were lost or delayed in a pod's network",
+        "Trigger: pod web-* on n1 answered after 0.2 s",
     ),
     "no cloud": (
         failure(
@@ -657,7 +1260,9 @@ CALLS = {
             CloudOutage(start=At(0), end=For(99)),
             on=CLOUD,
         ),
-        "",
+        "Trigger: the fault CloudOutage() began",
+        "Trigger: the cloud failed",
+        "Trigger: Service web had no load balancer, * times in all",
     ),
     "no load balancer any more": (
         failure(
@@ -668,7 +1273,17 @@ CALLS = {
             Patch("web", kind="services", patch={"spec": {"type": "NodePort"}}, at_s=5),
             on=CLOUD,
         ),
-        "",
+        "Trigger: the step Patch web began",
+        (
+            "Trigger: kubernetes-admin changed spec.allocateLoadBalancerNodePorts from True to "
+            "nothing and spec.type from LoadBalancer to NodePort of Service web"
+        ),
+        "Blocker: Service web had no load balancer, * times in all",
+        (
+            "Blocker: because kubernetes-admin changed spec.allocateLoadBalancerNodePorts from "
+            "True to nothing and spec.type from LoadBalancer to NodePort of Service web"
+        ),
+        "Change: spec.type of Service web: use LoadBalancer",
     ),
 }
 FAILURES = {
