@@ -1,5 +1,6 @@
 """The levels of detail: which cheaper parts a simulated cluster gets at ``fast``."""
 
+import re
 from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Any, Final
@@ -79,9 +80,12 @@ def masters_among(hosts: list[str], masters: tuple[str, ...]) -> list[str]:
 
 def _matches_raft(pattern: Messages, masters: tuple[str, ...]) -> bool:
     """Return whether a pattern may match a message from one member of etcd to another."""
+    # The role of a control plane node may be that of any member.
+    sources, targets = (
+        re.sub("^@(?!pod:)[^/]*", "*", end) for end in (pattern.source, pattern.target)
+    )
     return any(matches(pattern.tag, tag) for tag in _PEER_TAGS) and any(
-        matches_address(pattern.source, source, ETCD)
-        and matches_address(pattern.target, target, ETCD)
+        matches_address(sources, source, ETCD) and matches_address(targets, target, ETCD)
         for source in masters
         for target in masters
         if source != target

@@ -27,6 +27,8 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field
 from kactors.api.pods import is_terminal
 
+#: Stands for the slashes of a query that is the host in an address, ``host/actor``.
+SLASH: Final = "%2F"
 #: A selector of labels has one of these, a name of a pod has none.
 _SIGNS: Final = "=!("
 #: Characters of values that need no escape: queries are read by people.
@@ -88,7 +90,7 @@ class PodQuery:
         Raises:
             MalformedSelector: a selector or a condition in it is malformed.
         """
-        namespaces, _, rest = text.partition("/")
+        namespaces, _, rest = text.replace(SLASH, "/").partition("/")
         pods, _, conditions = rest.partition("?")
         fields: dict[str, Any] = {"namespaces": _split_at_commas(namespaces) or ("default",)}
         for name, value in parse_qsl(conditions, keep_blank_values=True):

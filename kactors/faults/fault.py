@@ -376,6 +376,15 @@ class Fault:
         self._map_names(note)
         return tuple(dict.fromkeys(names))
 
+    def named_roles(self) -> tuple[str, ...]:
+        """Return the roles among its hosts, and in its patterns of senders and receivers."""
+        messages = getattr(self, "messages", None)
+        patterns = (
+            (messages.source, messages.target) if messages else (getattr(self, "writer", ""),)
+        )
+        names = (*self.hosts(), *(pattern.partition("/")[0] for pattern in patterns))
+        return tuple(name for name in names if name.startswith(SYMBOL))
+
     def triggers(self) -> tuple[Trigger, ...]:
         """Return the events that begin and end the fault; none if times do."""
         return tuple(when.trigger for when in (self.start, self.end) if isinstance(when, When))

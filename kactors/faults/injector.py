@@ -25,8 +25,8 @@ from kactors import classes
 from kactors.actors.world_host import zones_of
 from kactors.evidence.trace import Level, Recorder
 from kactors.faults.errors import InvalidFaultError, UnsupportedFaultError
-from kactors.faults.fault import SYMBOL, Effect, Fault, FaultTarget, Overlaps
-from kactors.faults.host import Crash, KillActor
+from kactors.faults.fault import Effect, Fault, FaultTarget, Overlaps
+from kactors.faults.host import Crash, KillActor, Restart
 from kactors.faults.network_fault import NetworkFault
 from kactors.faults.plan import FaultPlan, sort_key
 from kactors.faults.reasons import needs_one_of
@@ -34,7 +34,7 @@ from kactors.faults.untested import InjectionReport, users_place
 from kactors.faults.watcher import AwaitedTrigger, TriggerWatcher
 from kactors.faults.when import ActorStarted, At, For, Until, When
 from kactors.faults.worlds import WorldTarget
-from kactors.faults.zones import Zones, without_zones
+from kactors.faults.zones import Zones, with_own_names, without_zones
 
 _ENDS_FIRST = 0
 _THEN_STARTS = 1
@@ -216,6 +216,8 @@ class Injector:
         self._first_zones = self._zones()
         self.plan = plan.of_hosts(self._first_zones)
         self._courses = self._courses_of(plan)
+        #: The host that a `Crash` of each role has struck; it has lost the role by its `Restart`.
+        self._crashed: dict[str, str | None] = {}
         self._started_ns = 0
         self._closed = self._reported = False
 
@@ -474,17 +476,23 @@ class Injector:
             else:
                 step(course)
 
-        course.watch = self._watcher.watch(when.trigger, when.occurrence, on_fired)
+        course.watch = self._watcher.watch(
+            when.trigger, when.occurrence, on_fired, first=phase == _ENDS_FIRST
+        )
 
     def _resolved(self, fault: Fault) -> Fault | None:
         """Return the fault with hosts for its symbols; nothing if no host plays the part."""
-        by_name: dict[str, str | None] = {
-            name: self._target.resolve(name) for name in fault.hosts() if name.startswith(SYMBOL)
-        }
+        by_name = {name: self._target.resolve(name) for name in fault.named_roles()}
+        if isinstance(fault, Crash):
+            self._crashed |= by_name
+        elif isinstance(fault, Restart) and self._crashed.get(fault.host):
+            by_name[fault.host] = self._crashed.pop(fault.host)
         if None in by_name.values():
             return None
         try:
-            return fault.resolved(lambda name: by_name.get(name) or name) if by_name else fault
+            return (
+                with_own_names(fault, lambda name: by_name.get(name) or name) if by_name else fault
+            )
         except InvalidFaultError:  # such as a link from a role to the host that has the role
             return None
 

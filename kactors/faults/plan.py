@@ -141,7 +141,10 @@ class FaultPlan:
                 if not name.startswith(SYMBOL) and name not in known:
                     raise _unknown_host_error(index, fault, name, known)
             for pattern in _address_patterns(fault):
-                if not any(matches(pattern.partition("/")[0], host) for host in known):
+                of_host = pattern.partition("/")[0]
+                if not (
+                    of_host in fault.named_roles() or any(matches(of_host, one) for one in known)
+                ):
                     raise _unknown_host_error(index, fault, pattern, known)
 
     def to_python(self) -> str:

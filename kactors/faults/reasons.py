@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import attrs
 
 from kactors.actors.world_host import WorldHost
-from kactors.faults.fault import SYMBOL, Fault
+from kactors.faults.fault import Fault
 from kactors.faults.host import KillActor, Restart, StopActor
 from kactors.faults.network_fault import NetworkFault
 from kactors.faults.services import (
@@ -56,13 +56,17 @@ def _is_part_of(fault: Fault, effective: "Sequence[Drop]") -> bool:
     """Return whether a fault only adds another existing kind of message to one that had an effect.
 
     A pattern has one tag, so `expired_certificate` needs a fault for the API and one for etcd. A
-    node sends nothing to etcd, but its certificate was tested.
+    node sends nothing to etcd, but its certificate was tested. Likewise, a cut between components
+    has a fault for each direction, and there are no answers if all requests are lost.
     """
     from kactors.faults.message import Drop
 
     if not isinstance(fault, Drop):
         return False
-    tag = fault.messages.tag
+    tag, source, target = fault.messages.tag, fault.messages.source, fault.messages.target
+    reverse = attrs.evolve(fault.messages, source=target, target=source)
+    if attrs.evolve(fault, messages=reverse) in effective:
+        return True
     return any(fnmatchcase(known, tag) for known in registered()) and any(
         attrs.evolve(other, messages=attrs.evolve(other.messages, tag=tag)) == fault
         for other in effective
@@ -93,7 +97,7 @@ def why_missed(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> str:
 def why_not_started(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> str:
     """Return why a fault could not start at its time or trigger, as a sentence in lower case."""
     fault = missed.fault if isinstance(missed.fault, Restart) else missed.attempted or missed.fault
-    symbols = [name for name in fault.hosts() if name.startswith(SYMBOL)]
+    symbols = fault.named_roles()
     opening = "its time came" if isinstance(fault.start, At) else "its trigger occurred"
     match fault:
         case Restart(host=role) if symbols:

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from kactors.actors.world_host import WorldHost
 from kactors.faults.errors import UnknownHostError
-from kactors.faults.fault import SYMBOL, Fault
+from kactors.faults.fault import Fault
 
 Roles = Mapping[str, Callable[..., str | None]]
 """A function for each role, which returns the host that has it now."""
@@ -74,7 +74,7 @@ class ReplicaRoles:
 
 def check_roles(fault: Fault, roles: Roles) -> None:
     """Raise `UnknownHostError` if a fault names a role that a world does not have."""
-    for symbol in (name for name in fault.hosts() if name.startswith(SYMBOL)):
+    for symbol in fault.named_roles():
         name, colon, argument = symbol.partition(":")
         if name not in roles:
             near = get_close_matches(name, roles, n=1) or list(roles)

@@ -61,10 +61,10 @@ class _Source:
         self._handler = handler
         self.watches: list[AwaitedTrigger] = []
 
-    def add(self, watch: AwaitedTrigger) -> None:
+    def add(self, watch: AwaitedTrigger, *, first: bool) -> None:
         if not self.watches:
             self._hooks.append(self._handler)
-        self.watches.append(watch)
+        self.watches.insert(0 if first else len(self.watches), watch)
 
     def remove(self, watch: AwaitedTrigger) -> None:
         if watch in self.watches:
@@ -108,10 +108,12 @@ class TriggerWatcher:
         self._died = _Source(target.on_actor_died, self._on_died)
         self._operations: _Source | None = None
 
-    def watch(self, trigger: Trigger, occurrence: int, fire: Callable[[], None]) -> AwaitedTrigger:
-        """Call ``fire`` when ``trigger`` happens for the n-th time from now on."""
+    def watch(
+        self, trigger: Trigger, occurrence: int, fire: Callable[[], None], *, first: bool = False
+    ) -> AwaitedTrigger:
+        """Call ``fire`` at the n-th ``trigger`` from now on; if ``first``, before all others."""
         watch = AwaitedTrigger(trigger, occurrence, fire)
-        self._source_of(trigger).add(watch)
+        self._source_of(trigger).add(watch, first=first)
         return watch
 
     def forget(self, watch: AwaitedTrigger) -> None:

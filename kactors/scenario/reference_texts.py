@@ -83,7 +83,7 @@ EVERYWHERE: Final[Mapping[str, str]] = {
 }
 #: The meaning of parameters whose docstrings do not describe them.
 OTHERWISE: Final[Mapping[str, str]] = {
-    "address": "host and name of the actor, such as `m1/etcd`",
+    "address": "host, zone, role or `*`, and name of the actor, such as `m1/etcd`",
     "direction": "`in`, `out` or `both`: the messages that are lost",
     "factor": "how many times as long an operation takes",
     "high": "longest latency",
@@ -96,7 +96,7 @@ OTHERWISE: Final[Mapping[str, str]] = {
     "members": "hosts in the order of the ring",
     "name": "name of the object",
     "namespace": "namespace of the object",
-    "node": "name of a node, or of a zone for all its nodes",
+    "node": "name of a node, of a zone for all its nodes, or `@pod:NAMESPACE/LABELS`",
     "predicate": "the other predicate",
     "predicates": "the other predicates",
     "probability": "share of the operations that are affected, from 0 to 1",

@@ -2,14 +2,12 @@
 
 import os
 from collections.abc import Collection, Iterable
-from difflib import get_close_matches
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 import attrs
 
 from kactors import classes
-from kactors.api.errors import MalformedSelector
 from kactors.api.objects import Object
 from kactors.api.redaction import redacted
 from kactors.cluster.custom_components import (
@@ -23,12 +21,10 @@ from kactors.cluster.custom_controllers import (
     controller_hosts,
     custom_controllers,
 )
-from kactors.cluster.pod_query import PodQuery
 from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.topology import Topology
 from kactors.faults.checks import as_call
 from kactors.faults.errors import InvalidFaultError, UnknownHostError
-from kactors.faults.fault import PEER, SYMBOL
 from kactors.faults.network_fault import NetworkFault
 from kactors.faults.plan import FaultPlan
 from kactors.runtime.sim.timing import TIMINGS, TimingName
@@ -44,6 +40,7 @@ from kactors.scenario.script.etcd_steps import AnyStep
 from kactors.scenario.script.steps import Apply, object_tuple, step_text
 from kactors.scenario.size_limits import check_sizes
 from kactors.scenario.storms.storm import Storm, controller_faults
+from kactors.scenario.targets import LEADERS, POD, Targets
 from kactors.scenario.zones import (
     can_grow,
     condition_of_hosts,
@@ -58,7 +55,7 @@ if TYPE_CHECKING:
     from kactors.scenario.runner.outcome import Outcome
     from kactors.scenario.storms.outages import Moment
 
-__all__ = ["ROLES", "Budget", "Core", "Scenario"]
+__all__ = ["POD", "ROLES", "Budget", "Core", "Scenario"]
 
 Budget = Literal["recoverable", "beyond"]
 """Faults stay within what the design promises to survive, or may go beyond it."""
@@ -67,9 +64,7 @@ Core = Literal["everything", "random"]
 """The hosts that are healed in the end: all, or a core that is drawn from the seed."""
 
 #: Parts that faults may be aimed at, whichever host plays them.
-ROLES: Final = ("@controllers", "@leader", "@scheduler")
-#: Begins the name of the node of a pod, as ``@pod:default/app=web``.
-POD: Final = "@pod:"
+ROLES: Final = tuple(LEADERS)
 #: The seeds whose timing is ideal by default: those that people give to a single run.
 IDEAL_SEEDS: Final = range(10)
 
@@ -233,10 +228,13 @@ class Scenario:
         self._check_names()
         self._check_controllers()
         self._check_clients()
+        targets = Targets(self)
         if isinstance(self.faults, FaultPlan):
-            self._check_plan(self.faults)
+            self._check_plan(targets.plan(self.faults))
+        for goal in self.goals:
+            targets.check_goal(goal)
         self._check_later_seeds()
-        for step in self.script:
+        for step in map(targets.step, self.script):
             if step.at_s > self.chaos_s:
                 raise InvalidScenario(
                     f"{step_text(step)} begins after chaos has ended, at {self.chaos_s:g} s: "
@@ -295,7 +293,7 @@ class Scenario:
         """
         if self.timing is None and seed not in IDEAL_SEEDS:
             return attrs.evolve(self, timing="stalls").drawn(seed)
-        if changes := self._zones_as_hosts():
+        if changes := self._full_targets() or self._zones_as_hosts():
             return attrs.evolve(self, **changes).drawn(seed)
         if isinstance(self.faults, FaultPlan):
             return at_needed_detail(self)
@@ -317,6 +315,14 @@ class Scenario:
     def as_saved(self, seed: int) -> "Scenario":
         """Return the scenario of a saved run, which was ideal unless it names another timing."""
         return self if self.timing or seed in IDEAL_SEEDS else attrs.evolve(self, timing="ideal")
+
+    def _full_targets(self) -> dict[str, Any]:
+        """Return the fields that have short forms of targets, with the full ones instead."""
+        targets = Targets(self)
+        fields: dict[str, Any] = {"script": tuple(map(targets.step, self.script))}
+        if isinstance(self.faults, FaultPlan):
+            fields["faults"] = targets.plan(self.faults)
+        return {name: value for name, value in fields.items() if value != getattr(self, name)}
 
     def _zones_as_hosts(self) -> dict[str, Any]:
         """Return the fields that name zones, with the hosts of these instead."""
@@ -415,24 +421,6 @@ class Scenario:
                     f"{fault!r}: {ADMIN_HOST!r} is outside of the cluster, and only its links can "
                     "fail: use a network fault, such as Isolate",
                     literal=ADMIN_HOST,
-                )
-            queries = [getattr(fault, "pods", ""), *getattr(fault, "peers", ())]
-            of_pods = (name.removeprefix(POD) for name in fault.hosts() if name.startswith(POD))
-            queries += [name.partition("#")[0] for name in of_pods]
-            for query in filter(None, queries):
-                try:
-                    PodQuery.parse(query)
-                except MalformedSelector as problem:
-                    raise InvalidScenario(f"{fault!r}: {problem}", literal=query) from problem
-        for name in plan.hosts():
-            if name.startswith(PEER) and name.removeprefix(PEER) in self.hosts:
-                continue
-            if name.startswith(SYMBOL) and name not in ROLES and not name.startswith(POD):
-                near = get_close_matches(name, ROLES, n=1) or ROLES
-                raise InvalidScenario(
-                    f"a fault is aimed at {name!r}, and no host has that role: did you mean "
-                    f"{' or '.join(map(repr, near))}?",
-                    literal=name,
                 )
         outside = {ADMIN_HOST}.intersection(plan.hosts())
         try:

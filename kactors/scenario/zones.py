@@ -51,7 +51,7 @@ def for_each_host(value: Any, nodes: Zones, masters: Zones) -> Iterator[Any]:
         InvalidScenario: the zone has no such hosts.
     """
     single = {"node": nodes, "host": masters}
-    if getattr(value, "kind", "") == "nodes":
+    if getattr(value, "kind", "") in {"nodes", "node"}:
         single["name"] = nodes
     for name, zones in single.items():
         if isinstance(zone := getattr(value, name, None), str) and zone in zones:

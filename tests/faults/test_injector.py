@@ -2,6 +2,7 @@
 
 import pytest
 
+from kactors.actors import Actor, World
 from kactors.evidence.trace import Recorder
 from kactors.faults import (
     ActorDied,
@@ -306,3 +307,18 @@ def test_what_has_fired_can_be_drawn(new_world: NewWorld) -> None:
     assert all(span.felt for span in injector.spans())
     injector.heal()
     assert injector.spans()[2].ended_ns == 10**9
+
+
+def test_one_trigger_ends_a_fault_before_it_begins_the_next():
+    class Idle(Actor):
+        pass
+
+    trigger = When(ActorStarted("b/idle"))
+    faults = (Bounce("a", start=At(1), end=trigger), Bounce("a", start=trigger, end=For(30)))
+    with World(seed=1) as world:
+        host, other = world.add_host("a"), world.add_host("b")
+        world.inject(FaultPlan(faults))
+        world.run_for(2)
+        other.deploy(Idle, "idle")
+        world.run_for(5)
+        assert not host.machine.up

@@ -369,11 +369,6 @@ def test_a_step_begins_in_scenario_time() -> None:
         Cordon("n1", at_s=-1)
 
 
-def test_a_step_for_a_node_refuses_the_selectors_of_faults():
-    with pytest.raises(InvalidScenario, match="give a node's name"):
-        Drain("@pod:default/app=web", at_s=1)
-
-
 def test_steps_and_predicates_print_as_their_source() -> None:
     manifest: Object = {"spec": {}}
     assert repr(Patch("web", patch=manifest, at_s=1)) == "Patch('web', at_s=1, patch={'spec': {}})"

@@ -124,9 +124,14 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
             goals.append(goal)
         else:
             left_out.append(f"goal {goal.name!r}: it can be checked only in a simulation")
-    script = [step for step in scenario.script if not isinstance(step, EtcdStep)]
-    left_out += [f"{step!r}: etcd is changed through its own interface" for step in scenario.script
-                 if isinstance(step, EtcdStep)]  # fmt: skip
+    script = []
+    for step in scenario.script:
+        if isinstance(step, EtcdStep):
+            left_out.append(f"{step!r}: etcd is changed through its own interface")
+        elif step.named_roles():
+            left_out.append(f"{step!r}: steps can be aimed at pods only in a simulation")
+        else:
+            script.append(step)
     possible = attrs.evolve(
         scenario, faults=FaultPlan(tuple(faults)), goals=goals, script=script, calls=made,
         controllers=(), plugins=(), programs=(), clients=(), load=(),

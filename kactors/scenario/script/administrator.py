@@ -23,23 +23,34 @@ from kactors.apiserver.storage import ETCD_ERRORS
 from kactors.client.errors import ClientError
 from kactors.client.rest import Client
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.faults.worlds import SimTarget
 from kactors.runtime import Event, move_on_after, open_nursery, sleep
 from kactors.scenario.errors import InvalidScenario, StepFailed
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.manifest_rendering import RELEASE_NAME
 from kactors.scenario.runner.view import ScenarioClock
-from kactors.scenario.script.etcd_steps import AnyStep, EtcdStep
+from kactors.scenario.script.etcd_steps import AddMember, AnyStep, EtcdStep, PromoteMember
 from kactors.scenario.script.helm import HelmFailed, HelmUpgrade
 from kactors.scenario.script.hooks import phases_of
 from kactors.scenario.script.node_steps import DrainInTurn, drain_in_turn
 from kactors.scenario.script.release_client import Failure
-from kactors.scenario.script.steps import Apply, Cordon, Drain, Exec, evict_pods, step_text
+from kactors.scenario.script.steps import (
+    Apply,
+    Cordon,
+    Drain,
+    Exec,
+    Uncordon,
+    evict_pods,
+    step_text,
+)
 
 #: Permanent errors: the scenario's request is invalid.
 _WRONG = (BadRequest, Forbidden, Invalid, UnknownKind)
 _PASSING = (ApiError, ClientError, RequestError, *ETCD_ERRORS)
 #: The steps that take their time even without faults.
 _LASTING = (Drain, Exec, HelmUpgrade)
+#: The steps that complete an earlier one, whose host has lost its role since.
+_FOLLOWING = (Uncordon, AddMember, PromoteMember)
 #: A controller creates this account, so only a fault keeps it from existing.
 _NO_DEFAULT_ACCOUNT = 'serviceaccount "default" not found'
 _PAUSE_S = 1.0
@@ -52,7 +63,8 @@ class Performed:
     """The record of an executed step.
 
     Attributes:
-        step: as it prints, without the data of Secrets and the values of variables.
+        step: as it prints, with hosts for roles, and without the data of Secrets and the values of
+            variables.
         begun_s, ended_s: scenario time.
         done: whether it was carried out; otherwise patience ended first.
         tries: the number of attempts.
@@ -120,6 +132,8 @@ class Administrator:
         self._note = note
         self._redactor = redactor
         self._accepted: list[Object] = []
+        #: The host that each role had for the latest step that named it.
+        self._hosts: dict[str, str] = {}
 
     def apply(self, manifests: tuple[Object, ...], *, patience_s: float) -> None:
         """Start to apply objects in the background.
@@ -182,13 +196,16 @@ class Administrator:
         """Perform and record a step; set ``passable`` if later ones need not wait for its end."""
         begun_s = self._clock.now_s
         shown, mask = step_text(step, self._redactor), self._redactor.mask
-        attempt = self._attempt_of(step, passable)
+        aimed, attempt = step, None
         tries, refusals, done = 0, 0, False
         text = f"it had not ended after its patience of {step.patience_s:g} s, which you can raise"
         with move_on_after(step.patience_s):
             while True:
                 tries += 1
                 try:
+                    if attempt is None:
+                        aimed = step.with_hosts(partial(self._host_of, step))
+                        attempt = self._attempt_of(aimed, passable, partial(self._warned, step))
                     output = await attempt()
                 except StepFailed as failure:
                     text = str(failure)
@@ -222,14 +239,14 @@ class Administrator:
         if done and isinstance(step, Apply):
             self._accepted += step.manifests
         self.performed[repr(step)] = record = Performed(
-            step=mask(shown),
+            step=mask(step_text(aimed) if step.named_roles() else shown),
             begun_s=begun_s,
             ended_s=self._clock.now_s,
             done=done,
             tries=tries,
             problem="" if done else mask(text),
             may_fail=step.may_fail,
-            summary=step.summary,
+            summary=aimed.summary if done else step.summary,
             output=mask(text) if done else "",
         )
         self._note(record)
@@ -260,12 +277,24 @@ class Administrator:
         )
         return self.has_faults or is_repeated
 
-    def _attempt_of(self, step: AnyStep, passable: Event) -> Callable[[], Awaitable[str | None]]:
+    def _host_of(self, step: AnyStep, name: str) -> str:
+        """Return the host that a name in a step means. Raises `NotFound` if none has that role."""
+        if name not in step.named_roles():
+            return name
+        if not (isinstance(step, _FOLLOWING) and name in self._hosts):
+            if (host := SimTarget(self._cluster.world).resolve(name)) is None:
+                raise NotFound("host", name)
+            self._hosts[name] = host
+        return self._hosts[name]
+
+    def _attempt_of(
+        self, step: AnyStep, passable: Event, on_warning: Callable[[str], None]
+    ) -> Callable[[], Awaitable[str | None]]:
         """Return a function that tries a step once, always with the same client."""
         if isinstance(step, EtcdStep):
             return partial(step.perform, self._cluster.etcd_client())
         client = self._cluster.client(
-            on_warning=partial(self._warned, step), on_request=partial(self.on_request, step)
+            on_warning=on_warning, on_request=partial(self.on_request, step)
         )
         if type(step) is DrainInTurn:  # a new beginning would leave a later node cordoned
             return partial(drain_in_turn, client, list(step.nodes), self.spared)

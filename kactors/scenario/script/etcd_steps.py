@@ -41,7 +41,7 @@ class _OfMember(EtcdStep):
     """A step for the member on one master.
 
     Attributes:
-        host: the name of the control plane node.
+        host: a control plane node, a zone, or a role such as ``@leader``.
     """
 
     host: str
@@ -49,7 +49,7 @@ class _OfMember(EtcdStep):
     def unmatched(self, view: View) -> str:
         """Describe a host that is not a control plane node."""
         masters = view.cluster.topology.master_names
-        if self.host in masters:
+        if self.host in masters or self.named_roles():
             return ""
         return f"no control plane node `{self.host}`; there are {', '.join(masters)}"
 

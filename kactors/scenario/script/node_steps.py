@@ -30,7 +30,7 @@ class DrainInTurn(Step):
 
     def unmatched(self, view: View) -> str:
         """Describe the first node that has never existed."""
-        missing = (view.known.never_existed("nodes", "", node) for node in self.nodes)
+        missing = (Cordon(node, at_s=0).unmatched(view) for node in self.nodes)
         return next(filter(None, missing), "")
 
     async def perform(self, client: Client) -> None:

@@ -7,9 +7,9 @@ is lost, a step is executed again, which must be harmless.
 import copy
 import shlex
 from abc import ABC, abstractmethod
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final, Self
 
 import attrs
 
@@ -36,8 +36,9 @@ from kactors.client.resources import MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from kactors.client.rest import Client
 from kactors.cluster.components import KUBELET
 from kactors.cluster.manifests import custom_resource, kubectl_apply
-from kactors.cluster.pod_query import workload_of
-from kactors.faults.checks import as_call
+from kactors.cluster.pod_query import PodQuery, workload_of
+from kactors.faults.checks import as_call, name_tuple
+from kactors.faults.fault import SYMBOL
 from kactors.runtime import current_time_ns, sleep
 from kactors.scenario.errors import InvalidScenario, StepFailed
 from kactors.scenario.runner.view import View
@@ -84,6 +85,29 @@ class ScriptStep:
         """A short description for reports."""
         targets = (getattr(self, name, "") for name in ("name", "node", "host"))
         return f"{type(self).__name__} {next(filter(None, targets), '')}".strip()
+
+    @property
+    def host_field(self) -> str:
+        """The field that names the step's host, or several; empty if it has none."""
+        if getattr(self, "kind", "") in {"nodes", "node"}:
+            return "name"
+        return next((name for name in ("node", "nodes", "host") if hasattr(self, name)), "")
+
+    def named_hosts(self) -> tuple[str, ...]:
+        """Return the hosts, zones and roles that the step names."""
+        return name_tuple(getattr(self, self.host_field, ()))
+
+    def named_roles(self) -> tuple[str, ...]:
+        """Return the roles that the step names, such as ``@leader``."""
+        return tuple(name for name in self.named_hosts() if name.startswith(SYMBOL))
+
+    def with_hosts(self, resolve: Callable[[str], str]) -> Self:
+        """Return the step with each of its hosts replaced by ``resolve(name)``."""
+        hosts = tuple(map(resolve, self.named_hosts()))
+        if hosts == self.named_hosts():
+            return self
+        changes: Any = {self.host_field: hosts if self.host_field == "nodes" else hosts[0]}
+        return attrs.evolve(self, **changes)
 
     def unmatched(self, view: View) -> str:
         """Describe the targets of the step that never existed in the run; empty if all did."""
@@ -150,7 +174,11 @@ class _OfObject(Step):
         plural = self.kind
         with suppress(UnknownKind):  # a custom kind
             plural = REGISTRY.by_name(self.kind).plural
-        return view.known.never_existed(plural, self.namespace, self.name)
+        return (
+            ""
+            if self.named_roles()
+            else view.known.never_existed(plural, self.namespace, self.name)
+        )
 
     async def _client_and_namespace(self, client: Client) -> tuple[ResourceClient, str]:
         """Return the client of the object's kind, and the object's namespace, if it has one."""
@@ -319,20 +347,15 @@ async def _set_unschedulable(client: Client, node: str, *, unschedulable: bool) 
     await client.resource("nodes").patch(node, patch, field_manager=_KUBECTL)
 
 
-def _check_node_name(_step: Step, _field: object, node: str) -> None:
-    if str(node).startswith("@"):
-        raise InvalidScenario(f"only faults can aim at {node!r}: give a node's name, such as n1")
-
-
 @classes.frozen(repr=False)
 class _OfNode(Step):
     """A step for one node."""
 
-    node: str = attrs.field(validator=_check_node_name)
+    node: str
 
     def unmatched(self, view: View) -> str:
         """Describe a node that has never existed."""
-        return view.known.never_existed("nodes", "", self.node)
+        return "" if self.named_roles() else view.known.never_existed("nodes", "", self.node)
 
 
 @classes.frozen(repr=False)
@@ -414,7 +437,7 @@ class Exec(Step):
     not be harmless.
 
     Attributes:
-        name: the name of a pod, or of a workload, of which a ready pod is taken.
+        name: the name of a pod, or a workload or a query, of which a ready pod is taken.
         command: a command line, or its words. No shell reads it; use ``sh -c`` for one.
         container: the name of the container; by default the pod's first.
     """
@@ -431,7 +454,7 @@ class Exec(Step):
 
     def unmatched(self, view: View) -> str:
         """Describe a name that no pod has had."""
-        return view.known.no_pod_named(self.namespace, self.name)
+        return "" if "/" in self.name else view.known.no_pod_named(self.namespace, self.name)
 
     async def perform(self, client: Client) -> str:
         """Run the command, and return the end of its output.
@@ -461,9 +484,10 @@ class Exec(Step):
 
     async def _running_pod(self, client: Client) -> Object:
         """Return the pod with the name, or else a pod of the workload, preferably a ready one."""
-        pods = (await client.resource("pods").list(self.namespace)).items
+        query = PodQuery.parse(self.name) if "/" in self.name else None
+        pods = (await client.resource("pods").list("" if query else self.namespace)).items
         named = (
-            [pod for pod in pods if name_of(pod) == self.name]
+            [pod for pod in pods if (query.matches(pod) if query else name_of(pod) == self.name)]
             or [pod for pod in pods if workload_of(pod).endswith(f"/{self.name}")]
             or [pod for pod in pods if name_of(pod).startswith(f"{self.name}-")]
         )

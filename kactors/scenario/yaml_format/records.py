@@ -36,6 +36,8 @@ _SYNONYMS: Final = {
     "steps": ("script",), "manifests": ("workload",), "cluster": ("topology",),
     "metadata": ("name",), "timeout": ("within", "patience"), "zone": ("host", "node"),
 }  # fmt: skip
+#: The fields of faults and steps that take one target. A list stands for an entry for each.
+TARGETS: Final = ("host", "node", "address")
 #: Main fields that mean little without the next one, so that the writer names both.
 _PAIRED: Final = ("source", "left", "low")
 
@@ -123,7 +125,7 @@ class Record(Form):
         if main is None:
             keys = ", ".join(field.key for field in self.fields)
             raise place.refuse(value, f"give a mapping with some of {keys}" if keys else "omit it")
-        if isinstance(value, list) and not main.form.takes_list:
+        if isinstance(value, list) and not (main.form.takes_list or _lists_targets(main, value)):
             if len(value) > len(self.positional):
                 keys = ", ".join(field.key for field in self.positional)
                 raise place.error(f"{self.key} takes only {keys} here: write one entry for each")
@@ -256,7 +258,7 @@ class OneOf(Form):
         record = self._record_for(key)
         beside = [(other, member, place / other) for other, member in value.items() if other != key]
         built = record.build([*record.entries_of(value[key], place / key), *beside], place)
-        place.built.append((built, place))
+        place.built.extend((one, place) for one in (built if type(built) is tuple else [built]))
         return built
 
     def _kind_key(self, keys: Mapping[str, Any], place: Place) -> str:
@@ -317,6 +319,13 @@ class OneOf(Form):
         below = [{"$ref": f"#/definitions/{name}"}, *record.short_schemas(definitions)]
         kind = {"description": record.description, "anyOf": below}
         return {**record.mapping_schema({**beside, record.key: kind}), "required": [record.key]}
+
+
+def _lists_targets(main: Field, items: list[Any]) -> bool:
+    """Return whether a list has several targets, and not one with a number or a direction."""
+    return main.name in TARGETS and all(
+        isinstance(item, str) and re.match(r"(?!(in|out|both)$)[A-Za-z@*]", item) for item in items
+    )
 
 
 def _timing_keys(keys: Iterable[str]) -> Sequence[str]:

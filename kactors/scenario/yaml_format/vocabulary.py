@@ -24,7 +24,8 @@ from kactors.faults.when import TRIGGERS
 from kactors.scenario import reference
 from kactors.scenario.load.kinds import Load
 from kactors.scenario.script.steps import ScriptStep
-from kactors.scenario.yaml_format.records import Field, OneOf, Record, key_of
+from kactors.scenario.targets import COMPONENTS, LEADERS
+from kactors.scenario.yaml_format.records import TARGETS, Field, OneOf, Record, key_of
 from kactors.scenario.yaml_format.values import (
     Anything,
     Choice,
@@ -186,6 +187,12 @@ def _manifest_path() -> Record:
     )
 
 
+def _flattened(entries: Iterable[Any], _place: Place) -> tuple[Any, ...]:
+    """Return faults or steps, of which one entry may give several."""
+    groups = (entry if isinstance(entry, tuple) else (entry,) for entry in entries)
+    return tuple(member for group in groups for member in group)
+
+
 class _Faults(Form):
     """A list of faults, or a storm."""
 
@@ -206,8 +213,7 @@ class _Faults(Form):
             if entries[1:]:
                 raise place.error("a storm chooses its own faults: give a storm or other faults")
             return entries[0]
-        groups = (entry if isinstance(entry, tuple) else (entry,) for entry in entries)
-        return names.FaultPlan(tuple(fault for group in groups for fault in group))
+        return names.FaultPlan(_flattened(entries, place))
 
     def write(self, value: Any) -> Any:
         return (self.kinds if isinstance(value, names.Storm) else ListOf(self.kinds)).write(value)
@@ -396,6 +402,7 @@ _BY_NAME: Final[Mapping[str, Form]] = {
     "images": ListOf(Converted(Text(), _image_path)),
     "command": Either(str, Text(), ListOf(Text())),
     "restart_after": Duration(),
+    "script": Converted(ListOf(STEPS), _flattened),
 }
 
 
@@ -408,6 +415,8 @@ def record_of(kind: Any, **forms: Form | None) -> Record:
     parameters = inspect.signature(kind).parameters
     texts = {parameter.name: parameter.text for parameter in reference.parameters_of(kind)}
     hints = {field.name: field.type for field in attrs.fields(kind)} if attrs.has(kind) else {}
+    if parameters.keys() & {"start", "at_s"}:
+        forms |= dict.fromkeys(TARGETS, Either(str, Text(), ListOf(Text())))
     fields: list[Field] = []
     for name, parameter in sorted(parameters.items(), key=lambda item: item[0] in _TIMING):
         hint = hints.get(name, parameter.annotation)
@@ -448,6 +457,16 @@ def record_of(kind: Any, **forms: Form | None) -> Record:
 
 def _call(kind: Any, arguments: dict[str, Any], place: Place) -> Any:
     """Create an object; errors about the end of a fault are given in the terms of YAML."""
+    for name in TARGETS:
+        if isinstance(targets := arguments.get(name), tuple):
+            if not targets:
+                raise place.error(f"the list of {name!r} is empty: name at least one")
+            return _flattened(
+                (_call(kind, arguments | {name: one}, place) for one in targets), place
+            )
+    if "start" in arguments and (address := arguments.get("address")) in LEADERS | COMPONENTS:
+        host = address if address in LEADERS else "*"
+        arguments["address"] = f"{host}/{(LEADERS | COMPONENTS)[address]}"
     ends = arguments.keys() & {"end"} or arguments.get("forever")
     if "start" in arguments and getattr(kind, "lasting", True) and not ends:
         forever = ", or 'forever: true'" if attrs.has(kind) else ""

@@ -1,0 +1,229 @@
+"""The targets of faults and steps: turns the ways to write one into the form that a run uses.
+
+Zones are replaced afterwards (`kactors.scenario.zones`), and roles when their fault or step begins.
+"""
+
+import re
+from collections.abc import Iterator
+from difflib import get_close_matches
+from functools import partial
+from itertools import product
+from typing import TYPE_CHECKING, Any, Final
+
+import attrs
+
+from kactors.api.errors import MalformedSelector
+from kactors.api.objects import field
+from kactors.cluster.addresses import APISERVER, ETCD
+from kactors.cluster.components import CONTROLLER_MANAGER, KUBELET, SCHEDULER
+from kactors.cluster.detail import parts_of
+from kactors.cluster.pod_query import SLASH, PodQuery
+from kactors.cluster.simulated import ADMIN_HOST
+from kactors.faults.checks import name_tuple
+from kactors.faults.fault import PEER, SYMBOL, Fault
+from kactors.faults.plan import FaultPlan
+from kactors.faults.when import Messages
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.script.etcd_steps import AnyStep, EtcdStep
+from kactors.scenario.script.steps import Exec, step_text
+
+if TYPE_CHECKING:
+    from kactors.scenario.scenario import Scenario
+
+#: The roles of control plane nodes, each with the component that leads there.
+LEADERS: Final = {"@controllers": CONTROLLER_MANAGER, "@leader": ETCD, "@scheduler": SCHEDULER}
+#: Begins the name of the node of a pod, as ``@pod:default/app=web``.
+POD: Final = "@pod:"
+_ON_NODES: Final = (KUBELET, "kube-proxy")
+#: The actor of each component, by its full and its short name.
+COMPONENTS: Final = {"controllers": CONTROLLER_MANAGER} | {
+    name: actor
+    for actor in (ETCD, APISERVER, SCHEDULER, CONTROLLER_MANAGER, *_ON_NODES)
+    for name in (actor, actor.removeprefix("kube-"))
+}
+_WORKLOADS: Final = ("deployment", "statefulset", "daemonset", "job")
+#: Labels that are not preceded by a namespace, which has no dot.
+_LABELS: Final = re.compile(r"[^/?]*[=!(.]")
+
+
+class Targets:
+    """The targets in one scenario; `InvalidScenario` says what to write instead of a wrong one."""
+
+    def __init__(self, scenario: "Scenario") -> None:
+        self._topology, self._hosts = scenario.topology, scenario.hosts
+        self._places = {*self._hosts, *self._topology.zones, ADMIN_HOST}
+        self._masters = {*LEADERS, *self._topology.master_names}
+        #: The namespace and kind of each workload, by ``NAME`` and by ``NAMESPACE/NAME``.
+        self._workloads: dict[str, tuple[str, str]] = {}
+        self._namespaces = {"default"}
+        for obj in (*scenario.workload, *scenario.setup):
+            kind, name = str(obj.get("kind")).lower(), str(field(obj, "metadata", "name"))
+            namespace = str(field(obj, "metadata", "namespace") or "default")
+            self._namespaces.add(name if kind == "namespace" else namespace)
+            if kind in _WORKLOADS:
+                self._workloads.setdefault(name, (namespace, kind))
+                self._workloads[f"{namespace}/{name}"] = namespace, kind
+
+    def plan(self, plan: FaultPlan) -> FaultPlan:
+        """Return a plan with full pod queries, and with the addresses of components."""
+        faults: list[Fault] = []
+        for fault in plan:
+            try:
+                faults += self._faults(fault)
+            except InvalidScenario as problem:
+                raise InvalidScenario(f"{fault!r} {problem}", literal=problem.literal) from None
+        return FaultPlan(tuple(faults))
+
+    def step(self, step: AnyStep) -> AnyStep:
+        """Return a step with full pod queries."""
+        try:
+            if isinstance(step, Exec) and not re.fullmatch(r"[\w.-]*", step.name):
+                return attrs.evolve(step, name=self._query(step.name, step.namespace))
+            name = str(getattr(step, "name", ""))
+            if name.startswith(SYMBOL) and step.host_field != "name":
+                raise _misplaced(name, "no object: give its name, or use the fault DeletePods")
+            if isinstance(
+                several := getattr(step, "node", getattr(step, "host", "")), list | tuple
+            ):
+                raise _misplaced(str(several), "a list: give a step for each, or a zone")
+            return step.with_hosts(partial(self._host_of_step, step))
+        except InvalidScenario as problem:
+            raise InvalidScenario(f"{step_text(step)} {problem}", literal=problem.literal) from None
+
+    def check_goal(self, goal: Any) -> None:
+        """Refuse roles and queries, which no condition takes."""
+        for part, attribute in product(parts_of(goal.predicate), ("name", "prefix")):
+            if re.search("^@|=", name := str(getattr(part, attribute, ""))):
+                remedy = "a selector: give a name, or for pods a workload, such as 'deployment/web'"
+                raise InvalidScenario(f"{goal!r} {_misplaced(name, remedy)}", literal=name)
+
+    def _host_of_step(self, step: AnyStep, name: str) -> str:
+        if isinstance(step, EtcdStep):
+            name = name.removesuffix(f"/{ETCD}")
+            if name not in LEADERS and (name.startswith(SYMBOL) or self._split(name)[1]):
+                raise _misplaced(name, "no member: give a control plane node, a zone or '@leader'")
+        elif name.startswith(PEER) or (step.host_field != "host" and name in self._masters):
+            raise _misplaced(name, "no worker node: give one, a zone, or '@pod:NAMESPACE/LABELS'")
+        return self._host(name, "give a worker node, a zone, or '@pod:NAMESPACE/LABELS'")
+
+    def _faults(self, fault: Any) -> Iterator[Fault]:
+        if hasattr(fault, "address"):
+            yield from (attrs.evolve(fault, address=one) for one in self._actors(fault.address))
+            return
+        is_cut = fault.kind in {"Cut", "Clog", "Isolate"}
+        if is_cut and any(self._split(name)[1] for name in fault.hosts()):
+            yield from self._between_components(fault)
+            return
+        changes: dict[str, Any] = {}
+        if hasattr(fault, "pods"):
+            changes["pods"] = self._query(fault.pods)
+        if hasattr(fault, "peers"):
+            changes["peers"] = tuple(map(self._query, fault.peers))
+        if hasattr(fault, "writer"):
+            changes["writer"] = self._pattern(fault.writer)
+        if messages := getattr(fault, "messages", None):
+            ends = {end: self._pattern(getattr(messages, end)) for end in ("source", "target")}
+            changes["messages"] = attrs.evolve(messages, **ends)
+        remedy = (
+            "give a host, a zone or a role such as '@leader'. One component can be struck by "
+            "KillActor, StopActor, Cut, Clog, Isolate, Drop and Hold"
+        )
+        yield attrs.evolve(fault, **changes).resolved(lambda name: self._host(name, remedy))
+
+    def _between_components(self, fault: Any) -> Iterator[Fault]:
+        """Yield faults of messages, because a rule of a link would strike the whole hosts."""
+        from kactors.faults.message import Drop, Hold
+
+        if fault.kind == "Isolate":
+            direction = fault.direction.value
+            ends = ("*", fault.host) if direction == "in" else (fault.host, "*")
+            is_one_way = direction != "both"
+        else:
+            ends, is_one_way = (fault.source, fault.target), fault.one_way
+        pairs = list(product(*(map(self._pattern, name_tuple(end)) for end in ends)))
+        pairs += [] if is_one_way else [(target, source) for source, target in pairs]
+        kind = Hold if fault.kind == "Clog" else Drop
+        for source, target in dict.fromkeys(pairs):
+            messages = Messages(source=source, target=target)
+            yield kind(messages, start=fault.start, end=fault.end, forever=fault.forever)
+
+    def _actors(self, address: str) -> list[str]:
+        """Return the address of each actor that one address stands for."""
+        host, actor = self._split(address)
+        topology = self._topology
+        if not actor or (host == "*" and actor not in COMPONENTS):
+            raise _misplaced(address, "no component: add one to a host, as in 'n1/kubelet'")
+        if actor not in COMPONENTS or host in self._hosts or host not in {"*", *topology.zones}:
+            return [f"{host.replace('/', SLASH)}/{actor}"]
+        hosts = topology.node_names if actor in _ON_NODES else topology.master_names
+        inside = set(hosts if host == "*" else topology.hosts_in(host))
+        if addresses := [f"{one}/{actor}" for one in hosts if one in inside]:
+            return addresses
+        raise _misplaced(address, f"a zone without any {actor}: give another one")
+
+    def _pattern(self, text: str) -> str:
+        """Return the pattern for the addresses of a host or a component."""
+        host, actor = self._split(text)
+        if actor == CONTROLLER_MANAGER:
+            actor += "*"  # each controller has an address below it
+        return "/".join(filter(None, (host.replace("/", SLASH), actor)))
+
+    def _host(self, name: str, remedy: str) -> str:
+        host, actor = self._split(name)
+        if actor:
+            raise _misplaced(name, f"a component: {remedy}")
+        return host
+
+    def _split(self, text: str) -> tuple[str, str]:
+        """Return the host, zone, role or pattern in a target, and its actor if it has one."""
+        if text in self._places:
+            return text, ""
+        if text in COMPONENTS:
+            return "*", COMPONENTS[text]
+        if text.startswith(POD):
+            query, _, actor = text.rpartition("/")
+            if actor not in _ON_NODES or query.removeprefix(POD) in self._namespaces:
+                query, actor = text, ""
+            query, sign, number = query.partition("#")
+            if sign and not number.isdecimal():
+                raise _misplaced(text, "without a number after '#': count the nodes from '#0'")
+            return f"{POD}{self._query(query)}{sign}{number}", actor
+        host, _, actor = text.partition("/")
+        is_of_pods = "=" in text or text in self._workloads or host in {*_WORKLOADS, "default"}
+        if is_of_pods and host not in self._places:
+            remedy = f"write '{POD}{text}' for the node of one, or use a fault such as PodPartition"
+            raise _misplaced(text, f"a selector of pods: {remedy}")
+        is_peer = host.startswith(PEER) and host.removeprefix(PEER) in self._hosts
+        if host.startswith(SYMBOL) and host not in LEADERS and not is_peer:
+            near = get_close_matches(host, LEADERS, n=1) or (*LEADERS, f"{POD}NAMESPACE/LABELS")
+            remedy = f"and no host has that role: did you mean {' or '.join(map(repr, near))}?"
+            raise InvalidScenario(f"is aimed at {host!r}, {remedy}", literal=text)
+        return host, COMPONENTS.get(actor, actor)
+
+    def _query(self, text: str, namespace: str = "default") -> str:
+        """Return a pod query with its namespace; it may be given as labels alone, or a workload."""
+        query = text.removeprefix(POD).replace(SLASH, "/")
+        pods, sign, conditions = query.partition("?")
+        first, kind, name = ["", "", *pods.split("/")][-3:]
+        # A namespace may have the name of a workload, or of a kind, and then it is meant.
+        is_named = pods in self._workloads and pods not in self._namespaces
+        head = pods.partition("/")[0]
+        is_of_hosts = (head in self._places or pods in COMPONENTS) and head not in self._namespaces
+        if _LABELS.match(pods):
+            query = f"{namespace}/{query}"
+        elif is_named or (kind in _WORKLOADS and kind not in self._namespaces):
+            namespace, kind = self._workloads.get(pods) or (first or namespace, kind)
+            query = f"{namespace}/?owners={kind}/{name}{'&' if sign else ''}{conditions}"
+        elif pods.startswith(SYMBOL) or is_of_hosts:
+            raise _misplaced(
+                text, "no selector of pods: give labels, a workload, or 'NAMESPACE/?nodes=NODE'"
+            )
+        try:
+            PodQuery.parse(query)
+        except MalformedSelector as problem:
+            raise InvalidScenario(f"has a wrong query: {problem}", literal=text) from problem
+        return query
+
+
+def _misplaced(name: str, remedy: str) -> InvalidScenario:
+    return InvalidScenario(f"names {name!r}, which is {remedy}", literal=name)
