@@ -3,12 +3,14 @@
 They return dicts as in Kubernetes' documentation; all other objects can be written as such dicts.
 """
 
+import json
 import warnings
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from kactors.api.behaviour_annotations import PREFIX
 from kactors.api.objects import Object, field
+from kactors.api.schema.types import definition
 
 _PORT = 8080
 _MOUNT, _DEVICE = ("volumeMounts", "mountPath"), ("volumeDevices", "devicePath")
@@ -74,7 +76,7 @@ def _with_mounts(template: Object, claims: Iterable[Object] = ()) -> Object:
 
 def deployment(
     name: str,
-    replicas: int,
+    replicas: int = 1,
     *,
     image: str = "",
     behaviour: Mapping[str, object] | None = None,
@@ -89,7 +91,9 @@ def deployment(
         image: see `pod_template`.
         behaviour: see `pod_template`.
         container: see `pod_template`.
-        spec: further fields of the workload.
+        spec: further fields of the workload, of its pods or of their container, such as
+            ``strategy``, ``nodeSelector`` or ``readinessProbe``, and the pods' ``labels`` and
+            ``annotations``.
     """
     template = _template_of(name, image, behaviour, container, spec)
     return _workload_manifest("Deployment", name, {"replicas": replicas}, template, spec)
@@ -97,7 +101,7 @@ def deployment(
 
 def stateful_set(
     name: str,
-    replicas: int,
+    replicas: int = 1,
     *,
     image: str = "",
     behaviour: Mapping[str, object] | None = None,
@@ -128,12 +132,50 @@ def daemon_set(
     return _workload_manifest("DaemonSet", name, {}, template, spec)
 
 
-def _template_of(name: str, image: str, behaviour: Any, container: Any, spec: Object) -> Any:
-    """Take the pod template out of the fields of a workload, or else make one."""
-    if "template" in spec and (image or behaviour or container):
-        text = f"image, behaviour and container of {name} are ignored: set them in its template"
-        warnings.warn(text, UserWarning, stacklevel=3)
-    return spec.pop("template", pod_template(name, image, behaviour=behaviour, container=container))
+def _template_of(
+    name: str, image: str, behaviour: Any, container: Any, spec: Object, **pod: Any
+) -> Any:
+    """Take the pod template out of the fields of a workload, or else make one of its pod's fields.
+
+    Args:
+        pod: the defaults of the pod's fields.
+    """
+    of_container, of_pod = _take_fields(spec, "Container"), _take_fields(spec, "PodSpec")
+    labels, annotations = spec.pop("labels", None), spec.pop("annotations", None)
+    if "template" in spec:
+        if image or behaviour or container or of_container or of_pod or labels or annotations:
+            text = f"the fields of the pods and containers of {name} are ignored"
+            warnings.warn(f"{text}: set them in its template", UserWarning, stacklevel=3)
+        return spec.pop("template")
+    # Of the fields that both have, only resources are usually meant for the container.
+    if "restartPolicy" in of_container:
+        of_pod["restartPolicy"] = of_container.pop("restartPolicy")
+    if isinstance(security := of_container.get("securityContext"), Mapping):
+        of_container["securityContext"] = security = dict(security)
+        of_pod["securityContext"] = _take_fields(security, "PodSecurityContext")
+    if isinstance(env := of_container.get("env"), Mapping):
+        of_container["env"] = [
+            {"name": key, "value": value if isinstance(value, str) else json.dumps(value)}
+            for key, value in env.items()
+        ]
+    container = of_container | (container or {})
+    template = pod_template(
+        name,
+        image,
+        annotations=annotations,
+        behaviour=behaviour,
+        container=container,
+        **pod | of_pod,
+    )
+    template["metadata"]["labels"].update(labels or {})
+    return template
+
+
+def _take_fields(spec: Object, kind: str) -> Object:
+    """Remove and return the fields of a kind; they may be spelled as in Python."""
+    known = {name.lower(): name for name in definition(f"core.v1.{kind}").fields}
+    names = {key: known.get(key.replace("_", "").lower()) for key in spec}
+    return {name: spec.pop(key) for key, name in names.items() if name}
 
 
 def _workload_manifest(
@@ -192,12 +234,16 @@ def job(name: str, completions: int, *, parallelism: int = 5, seconds: float = 5
         completions: the number of pods that must succeed.
         parallelism: the maximum number of concurrent pods.
         seconds: the duration of each pod.
-        spec: further fields of the Job.
+        spec: further fields of the Job, of its pods or of their container, as for `deployment`.
     """
-    behaviour = {"run-seconds": f"{seconds:.15g}"}
-    template = pod_template(name, behaviour=behaviour, restartPolicy="Never")
+    behaviour = {} if "template" in spec else {"run-seconds": f"{seconds:.15g}"}
+    behaviour |= spec.pop("behaviour", {})
+    # Pods have a deadline, too, but that of the Job is meant.
+    own = {key: spec.pop(key) for key in ("activeDeadlineSeconds",) if key in spec}
+    container = spec.pop("container", None)
+    template = _template_of(name, "", behaviour, container, spec, restartPolicy="Never")
     defaults = {"completions": completions, "parallelism": parallelism, "template": template}
-    return _manifest("batch/v1", "Job", name, defaults | spec)
+    return _manifest("batch/v1", "Job", name, defaults | own | spec)
 
 
 def service(name: str, **spec: Any) -> Object:

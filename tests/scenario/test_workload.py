@@ -1,8 +1,12 @@
-"""The builders of workloads mount their volumes, since the kubelet ignores all others."""
+"""The builders of workloads take the fields of pods, and mount their volumes."""
+
+from pathlib import Path
+from textwrap import dedent
 
 import pytest
 
 from kactors.scenario import deployment, job, pod_template, stateful_set
+from kactors.scenario.yaml_format.files import read_scenario, scenarios_to_yaml
 
 CLAIMS = [
     {"metadata": {"name": "data"}},
@@ -45,3 +49,41 @@ def test_a_behaviour_beside_a_template_is_warned_of():
 
 def test_the_duration_of_a_job_keeps_its_digits():
     assert "'1234567'" in str(job("import", 1, seconds=1_234_567))
+
+
+@pytest.mark.parametrize("kind", ["deployment", "statefulSet", "daemonSet", "job"])
+def test_a_short_form_takes_the_fields_of_its_pods_and_their_container(kind):
+    text = f"""
+    apiVersion: kactors.dev/v1
+    kind: Scenario
+    workload:
+      - {kind}: web
+        {"completions: 1" if kind == "job" else "minReadySeconds: 1"}
+        labels: {{tier: front}}
+        nodeSelector: {{disk: ssd}}
+        termination_grace_period_seconds: 5
+        volumes: [{{name: data, emptyDir: {{}}}}]
+        securityContext: {{fsGroup: 1, privileged: true}}
+        readinessProbe: {{tcpSocket: {{port: 8080}}}}
+        resources: {{requests: {{cpu: 1}}}}
+        env: {{PORT: 80, DEBUG: true, MODE: a}}
+    """
+    scenario = read_scenario(Path("a.yaml"), dedent(text)).scenario
+    spec = scenario.workload[0]["spec"]
+    assert spec.keys() & {"completions", "minReadySeconds"}
+    assert spec["template"]["metadata"]["labels"] == {"app": "web", "tier": "front"}
+    pod = spec["template"]["spec"]
+    assert (pod["nodeSelector"], pod["terminationGracePeriodSeconds"]) == ({"disk": "ssd"}, 5)
+    (container,) = pod["containers"]
+    assert pod["securityContext"] == {"fsGroup": 1}
+    assert container["securityContext"] == {"privileged": True}
+    assert container.keys() >= {"readinessProbe", "resources", "volumeMounts"}
+    assert [variable["value"] for variable in container["env"]] == ["80", "true", "a"]
+    assert read_scenario(Path("a.yaml"), scenarios_to_yaml(scenario)).scenario == scenario
+
+
+def test_the_deadline_of_a_job_is_not_that_of_its_pods():
+    spec = job("import", 1, activeDeadlineSeconds=5, restartPolicy="OnFailure")["spec"]
+    assert spec["activeDeadlineSeconds"] == 5
+    assert spec["template"]["spec"]["restartPolicy"] == "OnFailure"
+    assert "activeDeadlineSeconds" not in spec["template"]["spec"]
