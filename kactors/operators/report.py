@@ -217,8 +217,8 @@ def as_html(result: Perturbation, files: Sequence[Path | None], judgement: Judge
     return CAMPAIGN_PAGE.substitute(
         title=escape(title),
         style=STYLE + _STYLE,
-        head=verdict_header(judgement, title, facts),
-        failures=tag("ol", "".join(findings), class_="violations") if findings else "",
+        head=verdict_header(judgement, title, facts, findings=findings),
+        failures="",
         rows="".join(rows),
         legend="",
         clients="",

@@ -54,12 +54,11 @@ def draw_campaign(campaign: Campaign, wall_s: float, judgement: Judgement | None
     held = f"{campaign.held} of {campaign.runs} runs {result}"
     if campaign.failures and not campaign.new_failures:
         held = f"No new violation in {counted(campaign.runs, 'run')}"
-    failures = "".join(_draw_failure(one, campaign.unit) for one in campaign.failures.values())
     return CAMPAIGN_PAGE.substitute(
         title=escape(held),
         style=_STYLE,
         head=_draw_header(campaign, held, wall_s, judgement),
-        failures=tag("ol", failures, class_="violations") if failures else "",
+        failures="",
         rows="".join(rows),
         legend=_draw_legend(),
         clients=availability_table(
@@ -73,8 +72,8 @@ def _draw_header(campaign: Campaign, held: str, wall_s: float, judgement: Judgem
     felt = sum(bool(counts.felt) for counts in campaign.faults.values())
     planned = sum(bool(counts.armed) for counts in campaign.faults.values())
     facts = [
-        f"{len(campaign.by_scenario())} scenarios",
-        f"{len({result.seed for result in campaign.results})} {campaign.unit}s",
+        counted(len(campaign.by_scenario()), "scenario"),
+        counted(len({result.seed for result in campaign.results}), campaign.unit),
         *([campaign.starts_text] if campaign.alike > 1 else []),
         *campaign.detail_lines(),
         f"{felt} of {planned} planned kinds of faults had an effect",
@@ -83,7 +82,11 @@ def _draw_header(campaign: Campaign, held: str, wall_s: float, judgement: Judgem
     ]
     if wall_s:
         facts.append(f"{campaign.virtual_s / wall_s:.1f} times as fast as real time")
-    return verdict_header(judgement, held, tag("p", escape(" · ".join(facts)), class_="facts"))
+    new = campaign.new_failures
+    failures = sorted(campaign.failures.values(), key=lambda failure: failure not in new)
+    findings = [_draw_failure(failure, campaign.unit) for failure in failures]
+    details = tag("p", escape(" · ".join(facts)), class_="facts")
+    return verdict_header(judgement, held, details, findings=findings)
 
 
 def _draw_failure(failure: Failure, unit: str) -> str:

@@ -1,13 +1,24 @@
-"""The rows of a run's page: faults, steps, goals, violations, hosts and leaders."""
+"""The rows of a run's page: faults, steps, goals, violations, Events, hosts and leaders."""
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from html import escape
 from itertools import groupby, pairwise
 
 from kactors import classes
+from kactors.plain_text import counted
 from kactors.scenario.assertions.goals import Always, Goal
 from kactors.scenario.report.axis import Axis
-from kactors.scenario.report.markup import WIDTH, period_text, plot, rect, row, tag, text_at
+from kactors.scenario.report.markup import (
+    WIDTH,
+    heading,
+    period_text,
+    plot,
+    rect,
+    row,
+    tag,
+    text_at,
+)
 from kactors.scenario.runner.outcome import Outcome, Violation
 from kactors.scenario.runner.timeline import FaultSpan, GoalOutcome, Sample, Timeline
 from kactors.scenario.script.administrator import Performed
@@ -15,6 +26,8 @@ from kactors.scenario.script.administrator import Performed
 #: Maximum faults, and lanes of nodes, that are drawn; more would slow down a browser.
 MOST_FAULTS = 200
 MOST_NODES = 60
+#: Maximum rows for the reasons of Events, marks in such a row, and lines in a mark's tooltip.
+MOST_REASONS, _MARKS_MAX, _LINES_MAX = 30, 100, 5
 #: Heights of a lane, of a line of labels and of the bar in it.
 _HEIGHT = 20
 _LINE = 19
@@ -165,6 +178,39 @@ def _goal_result(
     if deadline_s is not None and deadline_s < axis.end_s:
         return f"{mark} not met by {deadline_s:.6g} s", look, deadline_s
     return f"{mark} not met when the run ended", look, axis.end_s
+
+
+def event_rows(axis: Axis, samples: Sequence[Sample]) -> Iterator[str]:
+    """Yield a row for each reason of Kubernetes' warnings, and a folded group of the others."""
+    marks: dict[tuple[bool, str], dict[int, Counter[str]]] = {}
+    for sample in samples:
+        place = int(axis.x(sample.at_s) / WIDTH * _MARKS_MAX)
+        for event in sample.events:
+            of_reason = marks.setdefault((event.is_warning, event.reason), {})
+            line = f"{sample.at_s:g} s: {event.text or 'others'}"
+            of_reason.setdefault(place, Counter())[line] += event.count
+    reasons = sorted(marks, key=lambda reason: not reason[0])
+    rows = {reason: _event_row(*reason, marks[reason]) for reason in reasons[:MOST_REASONS]}
+    if rows:
+        yield heading("Events of Kubernetes")
+    yield from (drawn for (is_warning, _), drawn in rows.items() if is_warning)
+    if normal := [drawn for (is_warning, _), drawn in rows.items() if not is_warning]:
+        summary = tag("summary", f"normal Events with {counted(len(normal), 'reason')}")
+        yield tag("details", summary + "".join(normal), class_="fold") + "\n"
+    if left_out := reasons[MOST_REASONS:]:
+        yield tag("div", f"{len(left_out)} more reasons are not drawn", class_="fold quiet")
+
+
+def _event_row(is_warning: bool, reason: str, marks: dict[int, Counter[str]]) -> str:
+    shapes, step = [], WIDTH / _MARKS_MAX
+    for place, texts in marks.items():
+        lines = [text if count == 1 else f"{text} ({count} times)" for text, count in texts.items()]
+        title = "\n".join(lines if len(lines) <= _LINES_MAX else [*lines[:_LINES_MAX], "…"])
+        look = "pending" if is_warning else "open"
+        shapes.append(rect(place * step, (place + 1) * step - 1, 3, _HEIGHT - 3, look, title))
+    total = sum(texts.total() for texts in marks.values())
+    details = tag("small", counted(total, "warning" if is_warning else "time"))
+    return row(reason, plot(_HEIGHT, shapes), details=details, look="host")
 
 
 def host_rows(axis: Axis, timeline: Timeline, masters: Sequence[str]) -> Iterator[str]:

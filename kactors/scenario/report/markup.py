@@ -110,11 +110,19 @@ def key(look: str, text: str) -> str:
     return tag("span", tag("i", class_=look) + escape(text), class_="key")
 
 
-def verdict_header(judgement: Judgement, title: str, details: str, answer: str = "") -> str:
+def verdict_header(
+    judgement: Judgement,
+    title: str,
+    details: str,
+    answer: str = "",
+    *,
+    findings: Sequence[str] = (),
+) -> str:
     """Return the head of a page: the verdict with a title, its warnings, and further markup.
 
     Args:
         answer: the result as one sentence, which stands right below the title.
+        findings: the markup of a search's findings, which come before all else.
     """
     mark, look = VERDICT_MARKS[judgement.verdict]
     verdict = tag("span", f"{mark} {judgement.verdict}", class_="verdict")
@@ -124,7 +132,14 @@ def verdict_header(judgement: Judgement, title: str, details: str, answer: str =
     notes += [escape(f"Accepted: {finding.with_id}") for finding in judgement.accepted_findings]
     listed = tag("ul", "".join(tag("li", note) for note in notes), class_="warnings")
     sentence = tag("p", escape(answer), class_="answer") if answer else ""
-    parts = (tag("h1", f"{verdict} {escape(title)}"), sentence, listed if notes else "", details)
+    found = tag("ol", "".join(findings), class_="violations") if findings else ""
+    parts = (
+        tag("h1", f"{verdict} {escape(title)}"),
+        sentence,
+        found,
+        listed if notes else "",
+        details,
+    )
     return tag("header", "".join(parts), class_=look)
 
 

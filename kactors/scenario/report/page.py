@@ -9,6 +9,7 @@ from kactors.cluster.topology import Machine
 from kactors.scenario.report.answer import answer_of, findings_of
 from kactors.scenario.report.axis import Axis, axis_row, overlay
 from kactors.scenario.report.lanes import (
+    event_rows,
     fault_rows,
     goal_rows,
     host_rows,
@@ -72,9 +73,11 @@ def _chart_rows(outcome: Outcome, axis: Axis, stretches: Sequence[Stretch]) -> l
     rows += fault_rows(axis, timeline.faults)
     if timeline.steps:
         rows.append(step_row(axis, timeline.steps))
-    rows += workload_rows(axis, [sample for sample in timeline.samples if axis.shows(sample.at_s)])
+    samples = [sample for sample in timeline.samples if axis.shows(sample.at_s)]
+    rows += workload_rows(axis, samples)
     if outcome.goals:
         rows += [heading("Goals"), *goal_rows(axis, scenario.goals, outcome)]
+    rows += event_rows(axis, samples)
     masters = scenario.topology.master_names
     rows += [heading("Hosts"), *host_rows(axis, timeline, masters)]
     rows += [heading("Leaders"), *leader_rows(axis, timeline)]

@@ -107,9 +107,9 @@ td.failed { color: var(--bad); font-weight: 600; } td.held { color: var(--good);
 summary { cursor: pointer; } footer { margin-top: 12px; }
 .violations summary { white-space: nowrap; overflow: hidden; text-overflow: ellipsis; }
 .violations details[open] > summary { white-space: normal; margin-bottom: 6px; }
-.violations:has(summary) { max-height: 78px; overflow-y: auto; margin: 8px 0 0;
+body > .violations:has(summary) { max-height: 78px; overflow-y: auto; margin: 8px 0 0;
   padding: 6px 14px 6px 32px; }
-.violations:has(details[open]) { max-height: none; }
+body > .violations:has(details[open]) { max-height: none; }
 .violations details b { font-size: 14px; }
 .violations { margin: 14px 0 4px; padding: 10px 14px 10px 36px; background: var(--bad-band);
   border-left: 5px solid var(--bad); border-radius: 4px; list-style-position: outside; }
@@ -143,7 +143,9 @@ aside li time { flex: none; width: 56px; text-align: right; color: var(--soft);
 aside li span { min-width: 0; overflow-wrap: anywhere; }
 .e-fault { border-color: var(--orange); } .e-step { border-color: var(--sky); }
 .e-host { border-color: var(--down); } .e-clients { border-color: var(--red); }
-.e-goal { border-color: var(--green); }
+.e-goal { border-color: var(--green); } .e-warning { border-color: var(--warn); }
+.e-warning:not(:hover) span { display: -webkit-box; -webkit-box-orient: vertical;
+  -webkit-line-clamp: 3; overflow: hidden; }
 .e-violation { border-color: var(--bad); color: var(--bad); font-weight: 600; }
 @media (min-width: 1250px) {
   .columns { grid-template-columns: minmax(0, 1fr) 330px; }
@@ -213,7 +215,7 @@ li[hidden] { display: none; }
   .name { width: 130px; }
   .overlay { left: 130px; } main { min-width: 790px; } }
 @media print { .readout, .tools { display: none; } body { padding: 0; }
-  .summary > div, .violations:has(summary), .answer ~ .warnings { max-height: none; } }
+  .summary > div, body > .violations:has(summary), .answer ~ .warnings { max-height: none; } }
 """
 )
 

@@ -1,5 +1,6 @@
 """The events of a run in chronological order."""
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Final, Literal, get_args
@@ -9,7 +10,9 @@ from kactors.checking.availability import seconds
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.timeline import Overload, Sample, Timeline
 
-Kind = Literal["phase", "fault", "step", "host", "leader", "nodes", "clients", "goal", "violation"]
+Kind = Literal[
+    "phase", "fault", "step", "host", "leader", "nodes", "warning", "clients", "goal", "violation"
+]
 
 _PHASES: Final = {
     "chaos": "the workload is ready; scenario time begins",
@@ -18,6 +21,8 @@ _PHASES: Final = {
 }
 #: Overload is sampled each second, so a shorter gap between two periods is none.
 _AT_ONCE_S: Final = 2.0
+#: The different warnings with one reason that are listed.
+_WARNINGS_MAX: Final = 5
 #: Events at the same instant: causes before their effects.
 _ORDER: Final = get_args(Kind)
 
@@ -43,6 +48,7 @@ def events_of(outcome: Outcome) -> list[RunEvent]:
         *_step_events(outcome),
         *cluster_events(outcome.timeline),
         *_node_events(outcome.timeline.samples),
+        *_warnings(outcome.timeline),
         *_gaps(outcome),
         *_goals(outcome),
         *(RunEvent(broken.at_s, "violation", broken.text) for broken in outcome.violations),
@@ -128,6 +134,22 @@ def _node_events(samples: Sequence[Sample]) -> Iterator[RunEvent]:
         if sample.nodes_ready != before.nodes_ready:
             text = f"{sample.nodes_ready} nodes ready, {before.nodes_ready} before"
             yield RunEvent(sample.at_s, "nodes", text)
+
+
+def _warnings(timeline: Timeline) -> Iterator[RunEvent]:
+    """Yield the first few different warnings of Kubernetes for each reason, with their counts."""
+    first_s: dict[tuple[str, str], float] = {}
+    counts: dict[str, Counter[str]] = {}
+    for sample in timeline.samples:
+        for event in sample.events if sample.at_s > 0 or "chaos" not in timeline.phases else ():
+            if event.is_warning:
+                texts = counts.setdefault(event.reason, Counter())
+                text = event.text if event.text in texts or len(texts) < _WARNINGS_MAX else ""
+                texts[text] += event.count
+                first_s.setdefault((event.reason, text), sample.at_s)
+    for (reason, text), at_s in first_s.items():
+        times = f" ({count} times)" if (count := counts[reason][text]) > 1 else ""
+        yield RunEvent(at_s, "warning", f"{reason}{times}: {text or 'further Events'}")
 
 
 def _gaps(outcome: Outcome) -> Iterator[RunEvent]:

@@ -14,12 +14,13 @@ import attrs
 from kactors import classes
 from kactors.actors import World
 from kactors.api.meta import is_true
-from kactors.api.objects import field
+from kactors.api.objects import Object, field
 from kactors.checking.availability import Availability
 from kactors.cluster.pod_query import workload_of
 from kactors.etcd.server.member_base import MemberBase
 from kactors.faults.injector import Injector
 from kactors.scenario.oracle import Finding
+from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.view import ScenarioClock, View
 from kactors.scenario.script.administrator import Performed
 
@@ -28,6 +29,10 @@ _WORKLOAD_KINDS = {
     "statefulsets": "StatefulSet",
     "daemonsets": "DaemonSet",
 }
+#: The different Events with one reason whose texts a sample keeps, and the length of each.
+_TEXTS_MAX, _TEXT_LENGTH = 3, 300
+#: The first argument of a printed fault, and the ends in its pattern of messages.
+_TARGET = r"(?:^\w+\(|source=|target=)'([^']*)'"
 _BEGINS = {"crash": "down", "pause": "paused"}
 #: The host states that each event ends; a crash also ends a pause.
 _ENDS = {"restart": ("down",), "resume": ("paused",), "crash": ("paused",)}
@@ -116,6 +121,20 @@ class Overload:
 
 
 @classes.frozen
+class EventCount:
+    """Equal Events of Kubernetes within one second.
+
+    Attributes:
+        text: their object and message; empty for the rest of many with this reason.
+    """
+
+    is_warning: bool
+    reason: str
+    text: str
+    count: int
+
+
+@classes.frozen
 class Sample:
     """The cluster at one second.
 
@@ -134,6 +153,7 @@ class Sample:
         workloads: the ready and the desired pods of each workload outside ``kube-system``, by its
             kind and name, such as ``Deployment web``. Pods on a host that is down are not ready,
             although their status says so until the node is marked as unreachable.
+        events: the Events of Kubernetes within the second.
     """
 
     at_s: float
@@ -149,6 +169,7 @@ class Sample:
     masters: dict[str, MasterSample] = attrs.field(factory=dict)
     load: dict[str, ApiSample] = attrs.field(factory=dict)
     workloads: dict[str, tuple[int, int]] = attrs.field(factory=dict)
+    events: tuple[EventCount, ...] = ()
 
 
 @classes.frozen
@@ -190,10 +211,10 @@ class FaultSpan:
 
     @property
     def targets(self) -> tuple[str, ...]:
-        """The hosts; for a fault of pods, a volume or an actor, its query, claim or address."""
+        """The hosts; for other faults their query, claim, address, or sender and receiver."""
         if self.address:
             return (self.address,)
-        return self.hosts or tuple(re.findall(r"^\w+\('([^']*)'", self.fault))
+        return self.hosts or tuple(re.findall(_TARGET, self.fault))
 
 
 @classes.define
@@ -236,10 +257,15 @@ class Sampler:
         self._operations = 0
         self._workloads_changed: list[object] = []
         self._workloads: dict[str, tuple[int, int]] = {}
+        self._events: list[Object] = []
 
     def sample(self, view: View) -> Sample:
         """Return the sample of the present second."""
         truth = view.truth
+        if self._on_change not in truth.on_change:
+            truth.on_change.append(self._on_change)
+            if blueprint := getattr(view.cluster, "blueprint", None):  # a live cluster has none
+                blueprint.on_unstored_event.append(self._events.append)
         changed = truth.changed("nodes"), truth.changed("pods")
         if changed != self._counted:
             self._counted = changed
@@ -269,6 +295,29 @@ class Sampler:
             calls=self._new_calls(view),
             api=self._new_operations(view),
             workloads=self._workloads,
+            events=self._new_events(view),
+        )
+
+    def _on_change(self, change: Change) -> None:
+        if change.resource == "events" and change.after is not None:
+            self._events.append(change.after)
+
+    def _new_events(self, view: View) -> tuple[EventCount, ...]:
+        """Return the Events since the last sample, without sensitive values."""
+        mask = view.records.redactor.mask if view.records else str
+        by_reason: dict[tuple[bool, str], Counter[str]] = {}
+        for event in self._events:
+            about = event.get("involvedObject") or event.get("regarding") or {}
+            message = event.get("message") or event.get("note", "")
+            text = f"{about.get('kind', '')} {about.get('name', '')}: {message}"
+            key = event.get("type") == "Warning", event.get("reason", "")
+            texts = by_reason.setdefault(key, Counter())
+            texts[text if text in texts or len(texts) < _TEXTS_MAX else ""] += 1
+        self._events.clear()
+        return tuple(
+            EventCount(is_warning, mask(reason), mask(text)[:_TEXT_LENGTH], count)
+            for (is_warning, reason), texts in by_reason.items()
+            for text, count in texts.items()
         )
 
     def _new_calls(self, view: View) -> dict[str, dict[str, int]]:

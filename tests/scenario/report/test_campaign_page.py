@@ -125,3 +125,9 @@ def test_the_title_of_a_hunt_with_only_accepted_failures_agrees_with_its_verdict
     known.add(Run(scenario="shop", seed=0, signature="lost", text="an order was lost"))
 
     assert "No new violation in 1 run</h1>" in draw_campaign(known, 1.0)
+
+
+def test_the_page_begins_with_its_findings() -> None:
+    """They are in the header, where the box is not cut down to a few lines as that of a run is."""
+    page = draw_campaign(campaign(run("a", 0, "goal: x"), run("a", 1, "goal: x")), 10.0)
+    assert '</h1><ol class="violations"><li><b>goal: x</b>' in page
