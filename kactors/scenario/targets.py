@@ -140,7 +140,8 @@ class Targets:
             is_one_way = direction != "both"
         else:
             ends, is_one_way = (fault.source, fault.target), fault.one_way
-        pairs = list(product(*(map(self._pattern, name_tuple(end)) for end in ends)))
+        pattern = partial(self._pattern, whole=True)
+        pairs = list(product(*(map(pattern, name_tuple(end)) for end in ends)))
         pairs += [] if is_one_way else [(target, source) for source, target in pairs]
         kind = Hold if fault.kind == "Clog" else Drop
         for source, target in dict.fromkeys(pairs):
@@ -161,10 +162,10 @@ class Targets:
             return addresses
         raise _misplaced(address, f"a zone without any {actor}: give another one")
 
-    def _pattern(self, text: str) -> str:
-        """Return the pattern for the addresses of a host or a component."""
+    def _pattern(self, text: str, *, whole: bool = False) -> str:
+        """Return the pattern for a host or an actor; if ``whole``, for the actor's children too."""
         host, actor = self._split(text)
-        if actor == CONTROLLER_MANAGER:
+        if actor == CONTROLLER_MANAGER and (whole or "/" not in text):
             actor += "*"  # each controller has an address below it
         return "/".join(filter(None, (host.replace("/", SLASH), actor)))
 
@@ -198,7 +199,8 @@ class Targets:
             near = get_close_matches(host, LEADERS, n=1) or (*LEADERS, f"{POD}NAMESPACE/LABELS")
             remedy = f"and no host has that role: did you mean {' or '.join(map(repr, near))}?"
             raise InvalidScenario(f"is aimed at {host!r}, {remedy}", literal=text)
-        return host, COMPONENTS.get(actor, actor)
+        # A controller of the user has the name of its host, which may be that of a component.
+        return host, actor if actor == host else COMPONENTS.get(actor, actor)
 
     def _query(self, text: str, namespace: str = "default") -> str:
         """Return a pod query with its namespace; it may be given as labels alone, or a workload."""
@@ -207,14 +209,14 @@ class Targets:
         first, kind, name = ["", "", *pods.split("/")][-3:]
         # A namespace may have the name of a workload, or of a kind, and then it is meant.
         is_named = pods in self._workloads and pods not in self._namespaces
-        head = pods.partition("/")[0]
-        is_of_hosts = (head in self._places or pods in COMPONENTS) and head not in self._namespaces
+        head, _, rest = pods.partition("/")
+        is_of_hosts = pods in COMPONENTS or (head in self._places and rest in {"", *COMPONENTS})
         if _LABELS.match(pods):
             query = f"{namespace}/{query}"
         elif is_named or (kind in _WORKLOADS and kind not in self._namespaces):
             namespace, kind = self._workloads.get(pods) or (first or namespace, kind)
             query = f"{namespace}/?owners={kind}/{name}{'&' if sign else ''}{conditions}"
-        elif pods.startswith(SYMBOL) or is_of_hosts:
+        elif pods.startswith(SYMBOL) or (is_of_hosts and head not in self._namespaces):
             raise _misplaced(
                 text, "no selector of pods: give labels, a workload, or 'NAMESPACE/?nodes=NODE'"
             )
