@@ -8,6 +8,7 @@ from functools import partial
 from itertools import count
 from math import inf
 from pathlib import Path
+from threading import active_count
 from time import monotonic  # noqa: TID251 - how long a search takes, which no run sees
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
@@ -81,6 +82,7 @@ class Runner(Limits):
     Attributes:
         resume: the file with finished runs; None if none is kept.
         forks: whether local workers are forks of this process, which can run closures.
+        may_fork: whether they may be, which saves the imports of a fork server.
         names_uncounted: whether a message names the ordinary runs that a limit has cut off.
         strict: whether warnings make the search inconclusive.
         wanted: the number of runs that the user has asked for; None if only the time is limited.
@@ -96,6 +98,7 @@ class Runner(Limits):
     jobs: Workers = 1
     resume: Path | None = None
     forks: bool = False
+    may_fork: bool = False
     names_uncounted: bool = True
     strict: bool = False
     acceptance: Acceptance = attrs.field(factory=Acceptance)
@@ -273,7 +276,9 @@ class Runner(Limits):
                     self.searching(),
                     self.display.progress(activity, total) as advance,
                     closing(
-                        run_series(function, runs.series(), self.jobs, preload, locate, self.forks)
+                        run_series(
+                            function, runs.series(), self.jobs, preload, locate, self._forks()
+                        )
                     ) as outcomes,
                 ):
                     for done in outcomes:
@@ -291,6 +296,10 @@ class Runner(Limits):
         finally:
             runs.add_rest()
             self.lost += runs.lost.values()
+
+    def _forks(self) -> bool:
+        # A journal must see all that its runs read, and a thread may hold a lock during a fork.
+        return self.forks or (self.may_fork and self.resume is None and active_count() == 1)
 
     def _must_end(self) -> bool:
         return self.interrupted or self.out_of_time

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 import attrs
 
 from kactors import platforms
-from kactors.preloading import modules_on_demand
+from kactors.preloading import import_all, modules_on_demand
 from kactors.search.dask_workers import DaskWorkers, Workers
 from kactors.signals import uninterrupted
 
@@ -85,6 +85,7 @@ def run_series(
     from kactors.forks.stack_probe import StackProbe
 
     context: Any = multiprocessing.get_context("fork" if forks else "forkserver")
+    import_all(preload if forks else ())
     waiting, probe = iter(series), StackProbe()
     running: dict[Connection, _Worker] = {}
     begun = 0

@@ -23,7 +23,7 @@ COPIED_BYTES_MAX: Final = 200 << 20
 """A larger process ends all conversions when it forks, because they would copy the shared pages."""
 
 #: A copy that ends within so much CPU time would lose more by the conversion than it gains.
-_COPY_SECONDS: Final = 0.3
+_COPY_SECONDS: Final = 1.5
 _GROWTH_BYTES: Final = 8 << 20
 _HUGE_PAGE_BYTES: Final = 2 << 20
 

@@ -19,10 +19,12 @@ from kactors.scenario.detail import is_exact_seed
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.loader import find_files, load
 from kactors.scenario.runner.run_environment import SHARED, beginning_of
+from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import replay_command
 from kactors.scenario.storms.selection import storm_faults
 from kactors.search.campaign import Campaign
 from kactors.search.failure_files import FailureFiles
+from kactors.search.job_files import YAML_SUFFIXES, split_selector
 from kactors.search.limits import GRACE_S
 from kactors.search.run_summary import Run
 from kactors.search.runner import Group, Runner
@@ -34,6 +36,8 @@ _UNLIMITED: Final = 10_000
 _FOR_SHRINKING: Final = 1 / 3
 #: The modules that are imported once for all workers.
 _PRELOAD: Final = (shrink_failure.__module__,)
+#: The same for a hunt with enough runs to pay for one more start of a cluster.
+_WARM: Final = (f"{__package__}.warm_start", *_PRELOAD)
 #: The attributes of a hunt that are arguments of `run_file`.
 _SETTINGS: Final = ("reference", "keep_going", "futures", "images", "detail", "lean", "faults")
 
@@ -96,6 +100,7 @@ class ScenarioHunt:
         runner.wanted = None if open_ended else total
         settings = {name: getattr(self, name) for name in _SETTINGS}
         settings["acceptance"] = runner.acceptance
+        runner.may_fork = all(_is_only_data(*pair) for pair in scenarios.items())
         runner.make_runs(
             partial(run_group, **settings),
             _groups(files, fast, labels, seeds, runner.group_size(total, SHARED)),
@@ -104,7 +109,7 @@ class ScenarioHunt:
             activity="running scenarios",
             total=total,
             options=repr(settings),
-            preload=_PRELOAD,
+            preload=_WARM if total >= SHARED else _PRELOAD,
             at_once=partial(self._save_at_once, until),
         )
         if self.shrinks and not runner.interrupted:
@@ -196,6 +201,12 @@ class ScenarioHunt:
             runner.display.say(
                 "The time limit ended the shrinking: continue with kactors shrink FILE."
             )
+
+
+def _is_only_data(path: Path, scenario: Scenario) -> bool:
+    """Return whether a scenario was loaded without any of the user's code, which may have state."""
+    is_yaml = split_selector(path)[0].suffix.lower() in YAML_SUFFIXES
+    return is_yaml and not (scenario.controllers or scenario.programs or scenario.images)
 
 
 def _replay_options(run: Run) -> tuple[str, ...]:
