@@ -8,7 +8,7 @@ from functools import partial
 from itertools import count
 from math import inf
 from pathlib import Path
-from threading import active_count
+from threading import active_count  # noqa: TID251 - the threads of the command, outside of all runs
 from time import monotonic  # noqa: TID251 - how long a search takes, which no run sees
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
