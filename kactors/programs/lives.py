@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import signal
-import stat
 import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable
@@ -16,7 +15,6 @@ from kactors.evidence.notice import Notice
 from kactors.programs.errors import ProgramError
 from kactors.programs.files.handover import Change
 from kactors.programs.files.host_files import HostFiles
-from kactors.programs.files.open_files import read_bytes
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
 
@@ -134,12 +132,9 @@ class Lives(ABC):
         """True from `stop` until the host starts again."""
         return bool(self._stopped_in == self.host.machine.incarnation)
 
+    @abstractmethod
     def mount(self, path: str, file: str) -> None:
-        """Give the program a copy of a real file at a path. Raises: `ProgramError`."""
-        try:
-            self.provide(Change(path, stat.S_IFREG | 0o644, read_bytes(file)))
-        except OSError as problem:
-            raise ProgramError(f"{self.name} cannot get the file {path}: {problem}") from None
+        """Make a real file visible to the program at a path."""
 
     def provide(self, change: Change) -> None:
         """Change a path of the host now if the program runs, and again at each of its starts."""
@@ -149,12 +144,12 @@ class Lives(ABC):
             self._apply(change)
 
     def warn_of_replaced_files(self, other: Lives) -> None:
-        """Warn if another program of the host was given another file at the same path."""
+        """Warn if another executable of the host was given another file at the same path."""
         for path, change in self._files.items():
             if other._files.get(path, change) != change:
                 text = (
                     f"{self.name} and {other.name} are given different files at {path}, but "
-                    f"{self.host.name} has only one file system: run them on two hosts."
+                    f"the executables of {self.host.name} share their files: run them on two hosts."
                 )
                 warning = Notice("ignored-input", text, input=path, of=other.name)
                 HostFiles.of(self.host.machine).report(warning)

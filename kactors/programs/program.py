@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from traceback import clear_frames
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
@@ -120,8 +121,8 @@ class Program(Lives):
         self._directory = directory
         self._script = script
         self._output = Output.new_store()
-        for path, file in (files or {}).items():
-            self.mount(path, file)
+        self._given = dict(files or {})
+        self._mounts: dict[str, str] = {}  # the same, with resolved paths
 
     @property
     def key(self) -> tuple[object, ...]:
@@ -193,12 +194,24 @@ class Program(Lives):
         if self.executable is not None:
             self.executable.sync()
 
+    def mount(self, path: str, file: str) -> None:
+        """Make a real file visible at a path, to this program alone unless it is an executable."""
+        self._given[path] = file
+        if self.executable is not None:
+            self.executable.mount(path, file)
+        elif self.has_process:
+            self._add_mount(path, file)
+
+    def _add_mount(self, path: str, file: str) -> None:
+        files, seen = files_of(self.host), Path(self._directory, path).absolute()
+        files.make_directory(seen.parent)
+        self._mounts[files.resolve(str(seen))] = files.resolve(str(Path(file).absolute()))
+
     def _apply(self, change: Change) -> None:
         if self.executable is not None:
             self.executable.provide(change)
         else:
-            path = os.path.join(self._directory, change.path)  # noqa: PTH118 - it may be empty
-            files_of(self.host).apply(change._replace(path=path))
+            files_of(self.host).apply(change)
 
     async def _live_once(self) -> Exit:
         """Run the program once, and return how it ended."""
@@ -206,10 +219,12 @@ class Program(Lives):
             if self._has_ended_run:
                 await sleep_forever()
             try:
-                for change in self._files.values():
+                for path, change in self._files.items():
                     self._apply(change)
+                for path, file in self._given.items():
+                    self._add_mount(path, file)
             except OSError as problem:
-                reason = f"{self.name} cannot get {change.path}: {problem.strerror}"
+                reason = f"{self.name} cannot get {path}: {problem.strerror}"
                 return self._start_failure(NOT_EXECUTABLE, reason)
             if (end := await self._live_in_interpreter()) is not None:
                 return end
@@ -235,7 +250,7 @@ class Program(Lives):
         process.number += _IDS_OF_PROGRAM * places.setdefault(self.name, len(places))
         process.is_command, process.errors.expected = self._script, self.may_fail
         process.interpreter.at_exit += spare.at_exit if spare else ()
-        process.files.host = files
+        process.files.host, process.files.mounts = files, self._mounts
         files.refresh()
         if self._directory:
             files.make_directory(self._directory)
@@ -279,7 +294,7 @@ class Program(Lives):
             attempt.undo()
             self._output = earlier_output
         try:
-            executable = self._as_executable({})
+            executable = self._as_executable(self._given)
         except ProgramError as problem:
             self._has_executables = False
             if attempt.is_refused:
@@ -364,7 +379,7 @@ def run_program(
         environment: additional environment variables; those of this machine are not inherited.
         directory: the working directory, relative to that of the test.
         restart_after: the seconds until a restart after the program has ended by itself.
-        files: files of this machine, by the paths at which the host gets copies at each start.
+        files: files of this machine by the path at which the program finds them.
         may_fail: whether to ignore its failures. Otherwise the world raises `ProgramError` at its
             end if the program has failed and the test has not looked at `Program.exits` since,
             and it reports the errors that nobody has handled in the program's tasks and threads.

@@ -38,6 +38,7 @@ from kactors.faults import (
 )
 from kactors.programs import ProgramError
 from kactors.programs.current import current
+from kactors.programs.native import NativeUnavailable, check_available
 
 STATE = Path("/var/lib/kactors-test/state")
 
@@ -665,42 +666,77 @@ def test_the_rename_of_a_folder_does_not_sync_its_files():
     assert {*map(after_a_power_failure, range(10))} != {"x"}
 
 
-def test_given_files_are_files_of_the_host_and_return_at_each_start(project: Path) -> None:
-    seen = []
+def test_all_functions_find_a_given_file_which_cannot_be_removed(project: Path) -> None:
+    file, seen = Path("/etc/shop-certs/tls.crt"), []
 
     def main() -> None:
-        file = Path("/etc/shop-certs/tls.crt")
-        seen.append((list(file.parent.glob("*")) == [file], os.stat(file).st_size))
+        [entry] = os.scandir(file.parent)
+        seen.extend((entry.path, entry.is_file(), list(file.parent.iterdir()), file.stat().st_size))
         with suppress(ssl.SSLError):  # it was found, and is no certificate
             ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(file)
-        file.write_text("spoiled")
+        for remove in (file.unlink, lambda: file.rename("other")):
+            with pytest.raises(OSError, match="busy"):
+                remove()
 
     with World(1) as world:
-        files = {"/etc/shop-certs/tls.crt": "config"}
-        program = world.add_host("a").run_program(main, files=files, restart_after=1)
-        world.run_for(1.5)
-        assert [end.status for end in program.exits] == [0, 0]
-    assert seen == [(True, 4)] * 2
+        world.add_host("a").run_program(main, files={str(file): "config"})
+        world.run_for(1)
+    assert seen == [str(file), True, [file], 4]
     assert (project / "config").read_text() == "real"
+
+
+def test_a_given_file_is_the_real_one_and_may_appear_later(project: Path) -> None:
+    file, real = Path("state"), project / "later"
+
+    def main() -> None:
+        while not file.exists():
+            time.sleep(1)
+        file.write_text(f"{file.read_text()}, program")
+
+    with World(1) as world:
+        world.add_host("a").run_program(main, files={"state": str(real)})
+        world.run_for(1)
+        real.write_text("test")
+        world.run_for(2)
+    assert real.read_text() == "test, program"
 
 
 def test_a_file_that_a_program_cannot_get_is_named() -> None:
     with World(1) as world:
-        host = world.add_host("a")
-        with pytest.raises(ProgramError, match=r"cannot get the file /a: .*absent"):
-            host.run_program(lambda: None, files={"/a": "absent"})
-        program = host.run_program(lambda: None, files={"config/a": "config"})
+        program = world.add_host("a").run_program(lambda: None, files={"config/a": "config"})
         world.run_for(1)
         assert "cannot get config/a" in str(program.exits[0].error)
 
 
-def test_two_programs_of_a_host_cannot_have_different_files_at_one_path() -> None:
+def test_each_program_of_a_host_has_its_own_given_files() -> None:
+    file, seen = Path("/etc/shop/token"), {}
+
+    def main() -> None:
+        time.sleep(1)
+        seen[sys.argv[0]] = [path.read_text() for path in file.parent.iterdir()]
+
+    with World(1) as world:
+        host = world.add_host("a")
+        host.run_program(main, name="first", files={str(file): "config"})
+        host.run_program(main, name="second", files={str(file): "templates/page"})
+        host.run_program(main, name="without")
+        world.run_for(2)
+    assert seen == {"first": ["real"], "second": ["page"], "without": []}
+
+
+def test_executables_of_a_host_cannot_have_different_files_at_one_path() -> None:
+    try:
+        check_available()
+    except NativeUnavailable as reason:
+        pytest.skip(str(reason))
+
     def run_both() -> None:
         with World(1) as world:
             host = world.add_host("a")
+            with pytest.raises(ProgramError, match=r"cannot get the file /a: .*absent"):
+                host.run_program("true", files={"/a": "absent"})
             for file in ("config", "templates/page"):
-                host.run_program(lambda: None, files={"/etc/shop": file})
-            world.run_for(1)
+                host.run_program("true", files={"/etc/shop": file})
 
     with pytest.warns(UntestedWarning, match="are given different files at /etc/shop"):
         run_both()

@@ -8,7 +8,7 @@ import stat
 import sys
 import tempfile
 from _thread import _local
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from io import FileIO
 from pathlib import Path
@@ -95,6 +95,7 @@ class OpenFiles:
         has_locked: whether it has ever called `fcntl.flock`.
         changed_shared: the latest path that it has changed in a folder of `HostFiles.shared`.
         lost: True once the process has ended.
+        mounts: the files that only this process finds at other paths, by those; all are resolved.
     """
 
     def __init__(self) -> None:
@@ -106,6 +107,7 @@ class OpenFiles:
         self.databases_opened = 0
         self.changed_shared = ""
         self.has_locked = self.lost = False
+        self.mounts: Mapping[str, str] = {}
         self._files: WeakSet[Any] = WeakSet()
 
     def opened(self, file: Any) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import stat
 import sys
@@ -13,11 +14,12 @@ from greenlet import GreenletExit
 
 from kactors.platforms import KERNEL_FOLDERS, is_of_process
 from kactors.programs.current import current
-from kactors.programs.files.host_files import HostFiles, named
+from kactors.programs.files.host_files import HostFiles, named, os_error
 from kactors.programs.files.open_files import OpenFiles, on_machine
 from kactors.programs.patches.in_place import copy_of
 
 _first_directory: Final = copy_of(os.getcwd)
+_REMOVING: Final = frozenset({"unlink", "remove", "rename", "replace"})
 
 
 class Call(NamedTuple):
@@ -52,6 +54,10 @@ class Call(NamedTuple):
             if not (reads_folder or function in {"unlink", "remove", "rmdir"}):
                 return ""
         name = self.host.resolve(absolute, follow=follow)
+        if name in self.files.mounts:
+            if self.original.__name__ in _REMOVING:  # as for a file that is mounted on Linux
+                raise os_error(errno.EBUSY, spelled)
+            name = self.files.mounts[name]
         is_memory = name.startswith("/dev/shm/")  # noqa: S108 - the host's
         if name.startswith(KERNEL_FOLDERS) and not is_memory:
             if current.thread is not None and is_of_process(name, current.thread.process.number):
@@ -77,7 +83,8 @@ class Call(NamedTuple):
         """Return the absolute path on the host; empty if the real file is to be changed."""
         name, host = self.locate(path, dir_fd, follow=follow), self.host
         if name and not host.owns(name):
-            if self._is_absolute(path, dir_fd) and host.shares(name):
+            is_chosen = self._is_absolute(path, dir_fd) or name in self.files.mounts.values()
+            if is_chosen and host.shares(name):
                 if not only_reads:
                     self.files.changed_shared = name
                 return ""

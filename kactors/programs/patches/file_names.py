@@ -178,11 +178,11 @@ def _are_two_files(one: os.stat_result, other: os.stat_result) -> bool:
 class _Entry:
     """An `os.DirEntry` with the path that the program knows."""
 
-    def __init__(self, entry: os.DirEntry[str], folder: Any, on_host: str) -> None:
+    def __init__(self, name: str, entry: os.DirEntry[str], folder: Any, on_host: str) -> None:
         self._entry = entry
         # The host's link may lead to a file of the machine, or vice versa.
-        self._link = entry.is_symlink() and os.path.join(on_host, entry.name)
-        self.name: Any = os.fsencode(entry.name) if isinstance(folder, bytes) else entry.name
+        self._link = entry.is_symlink() and os.path.join(on_host, name)
+        self.name: Any = os.fsencode(name) if isinstance(folder, bytes) else name
         self.path = self.name if isinstance(folder, int) else os.path.join(folder, self.name)
 
     def __fspath__(self) -> Any:
@@ -232,13 +232,26 @@ def scan(call: Call, path: Any = None) -> Any:
     if name and call.host.executables is not None:
         for entry in call.host.names_on_either_side(name):
             call.locate(os.path.join(name, entry), follow=False)  # which notices a difference
-    if not name or (call.to_read(folder) is folder and not call.host.differs(name)):
+    mounted = _mounted_in(call, name)
+    if not name or (call.to_read(folder) is folder and not call.host.differs(name) and not mounted):
         return call.original(path)
     with named(folder):
         if call.original.__name__ == "scandir":
-            return _Entries([_Entry(entry, folder, name) for entry in call.host.scan(name)])
-        names = call.host.names(name)
+            entries = {entry.name: entry for entry in call.host.scan(name)} | mounted
+            return _Entries([_Entry(key, entries[key], folder, name) for key in sorted(entries)])
+        names = sorted({*call.host.names(name), *mounted})
     return [*map(os.fsencode, names)] if isinstance(folder, bytes) else names
+
+
+def _mounted_in(call: Call, folder: str) -> dict[str, os.DirEntry[str]]:
+    """Return the real entries of the process's own files in a folder, by their names there."""
+    return {
+        os.path.basename(path): entry
+        for path, file in call.files.mounts.items()
+        if os.path.dirname(path) == folder and os.path.exists(file)
+        for entry in call.host.scan(os.path.dirname(file))
+        if entry.name == os.path.basename(file)
+    }
 
 
 def change_directory(call: Call, path: Any) -> None:
