@@ -1,5 +1,7 @@
 """Rules of the kubelet and of containerd that the table of all runtimes does not show."""
 
+from functools import partial
+
 import attrs
 import pytest
 
@@ -90,6 +92,29 @@ def test_the_paths_of_an_nfs_server_are_parts_of_one_tree(tell):
     wanted = mounts(**{key: f"/{key}" for key in paths})
     container = sh("touch /a/file; find /b /c /d -type f", volumeMounts=wanted)
     assert tell(lambda user: user.output(container, volumes=volumes)) == ["/b/file", "/c/app/file"]
+
+
+@pytest.mark.slow
+def test_persistent_volumes_with_one_driver_and_handle_have_the_same_files(tell):
+    async def bind(user, driver, handle):
+        spec = {"accessModes": ["ReadWriteMany"], "storageClassName": ""}
+        size, csi = {"storage": "1Gi"}, {"driver": driver, "volumeHandle": handle}
+        volume = {"metadata": {"name": user.name}, "spec": {**spec, "capacity": size, "csi": csi}}
+        claim = {**spec, "resources": {"requests": size}, "volumeName": user.name}
+        await user.create("PersistentVolumeClaim", spec=claim)
+        await user.client.resource("persistentvolumes").create(volume)
+
+    sources = {"a": ("x.io", "1"), "b": ("x.io", "1"), "c": ("x.io", "2"), "d": ("y.io", "1")}
+    for name, (driver, handle) in sources.items():
+        tell(partial(bind, driver=driver, handle=handle), name)
+
+    def output(script, *claims):
+        volumes = [{"name": key, "persistentVolumeClaim": {"claimName": key}} for key in claims]
+        container = sh(script, volumeMounts=mounts(**{key: f"/{key}" for key in claims}))
+        return tell(lambda user: user.output(container, volumes=volumes), claims[0])
+
+    assert output("touch /a/file", "a") == []
+    assert output("find /b /c /d -type f", "b", "c", "d") == ["/b/file"]
 
 
 def test_a_probe_whose_command_is_missing_restarts_nothing(tell):
