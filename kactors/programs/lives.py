@@ -6,7 +6,7 @@ import math
 import signal
 import sys
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import attrs
@@ -81,7 +81,8 @@ class Lives(ABC):
             looked at `exits` or `running` since.
         assertions: the failed ones that have ended it since then; each of them fails the test.
         ended_at_start: whether its last exit came right after its start.
-        on_exit: called after each exit.
+        on_start, on_exit: called before each start, and after each exit.
+        changed_variables: those that differ from the given ones at the next start; None if unset.
         may_fail: whether the errors that it does not handle are expected.
         may_exit: whether a harness judges its exits, and not the world.
         has_process: True from a start until the end of that process, whatever has caused it.
@@ -93,6 +94,8 @@ class Lives(ABC):
         self.unnoticed: Exit | None = None
         self.ended_at_start = self.may_fail = False
         self.may_exit = True
+        self.changed_variables: Mapping[str, str | None] = {}
+        self.on_start: list[Callable[[], None]] = []
         self.on_exit: list[Callable[[], None]] = []
         self._exits: list[Exit] = []
         self.assertions: list[object] = []
@@ -158,6 +161,10 @@ class Lives(ABC):
     def _apply(self, change: Change) -> None:
         """Change a path where the running program finds its files. Raises: `OSError`."""
 
+    def _with_changes(self, environment: Mapping[str, str]) -> dict[str, str]:
+        variables = {**environment, **self.changed_variables}
+        return {name: text for name, text in variables.items() if text is not None}
+
     def _start_failure(self, status: int, reason: str) -> Exit:
         """Return the exit record of a program that could not be executed."""
         sys.stderr.write(f"{reason}\n")
@@ -212,6 +219,8 @@ class Lives(ABC):
             await sleep(_START_SECONDS)
             if self.is_stopping:
                 return
+            for listener in self.on_start:
+                listener()
             self.has_process = True
             try:
                 end = await self._live_once()

@@ -219,8 +219,8 @@ class Program(Lives):
             if self._has_ended_run:
                 await sleep_forever()
             try:
-                for path, change in self._files.items():
-                    self._apply(change)
+                for path in self._files:
+                    self._apply(self._files[path])
                 for path, file in self._given.items():
                     self._add_mount(path, file)
             except OSError as problem:
@@ -230,15 +230,18 @@ class Program(Lives):
                 return end
         for change in self._files.values():
             self._apply(change)
+        self.executable.changed_variables = self.changed_variables
         return await self.executable.live_as_part()
 
     async def _live_in_interpreter(self) -> Exit | None:
         """Run the program once; return how it ended, or None if it has needed a real process."""
         machine: Any = self.host.machine
         self._lives += 1
-        environment = {**ENVIRONMENT, "HOSTNAME": machine.name, **self._environment}
+        given = self._with_changes(self._environment)
+        environment = {**ENVIRONMENT, "HOSTNAME": machine.name, **given}
         modules = ModuleGlobals(environment, script=self._script)
-        spare = spares.pop() if (spares := self.spares or SPARES.get(self.key)) else None
+        spares = self.spares or SPARES.get(self.key)  # their modules may have read variables
+        spare = spares.pop() if spares and not self.changed_variables else None
         files = HostFiles.of(machine)
         space = ModuleSpace(shared=not self._script, report=files.report, spare=spare)
         own = ProcessGlobals(environment, list(self._arguments), ProgramPolicy(), modules, space)

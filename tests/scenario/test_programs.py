@@ -97,10 +97,12 @@ def settings(**data: str) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}, "data": data}
 
 
-def run_as_pod(program: Any, container: Any, volumes: Any = (), chaos_s: float = 2) -> Any:
+def run_as_pod(
+    program: Any, container: Any, volumes: Any = (), chaos_s: float = 2, **fields: Any
+) -> Any:
     """Run a program for a pod whose ConfigMap changes one key and loses another."""
     spec = {"containers": [{"name": "c", "image": "a:1", **container}], "volumes": [*volumes]}
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": spec}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": spec | fields}
     return Scenario(
         name="pod",
         topology=Topology.of(masters=1, nodes=1, dns_replicas=0, detail="fast"),
@@ -146,7 +148,7 @@ def test_the_mounts_of_a_program_follow_the_volumes_of_its_kubelet() -> None:
 
     def program() -> None:
         while True:
-            paths = Path("/shop").rglob("*")
+            paths = (path for path in Path("/shop").rglob("*") if "/.." not in str(path))
             seen.append({str(path)[6:]: path.is_dir() or path.read_text() for path in paths})
             seen[-1]["mode"] = Path("/shop/part/a").stat().st_mode & 0o777
             time.sleep(10)
@@ -160,11 +162,81 @@ def test_the_mounts_of_a_program_follow_the_volumes_of_its_kubelet() -> None:
     assert seen[-1] == {**same, "all/a": "new"}
 
 
-def test_an_executable_gets_the_same_mounts_and_updates(capfd: pytest.CaptureFixture[str]) -> None:
+def test_an_update_of_a_mount_switches_the_link_that_watchers_follow() -> None:
+    seen = {}
+
+    def program() -> None:
+        while True:
+            version = Path("/shop/all/..data").readlink().name
+            assert Path("/shop/all/a").resolve() == Path("/shop/all", version, "a")
+            assert Path("/shop/all/b/t").is_file()
+            seen[version] = {path.name for path in Path("/shop/all").iterdir()} - {version}
+            time.sleep(10)
+
+    mounts = [MOUNTS[1], {"name": "t", "mountPath": "/shop/all/b/t", "subPath": "t"}]
+    assert run_as_pod(program, {"volumeMounts": mounts}, VOLUMES, chaos_s=130).violations == ()
+    assert [*seen.values()] == [{"..data", "a", "b"}] * 2
+
+
+def test_the_modes_of_mounted_files_follow_the_group_and_the_expanded_sub_path() -> None:
+    modes = []
+
+    def program() -> None:
+        modes.extend(Path(path).stat().st_mode & 0o777 for path in ("/shop/a", "/shop/tokens/t"))
+        time.sleep(1000)
+
+    container = {
+        "env": [{"name": "PART", "value": "in"}],
+        "volumeMounts": [
+            {"name": "d", "mountPath": "/shop/a", "subPathExpr": "$(PART)/a"},
+            MOUNTS[3],
+        ],
+    }
+    run_as_pod(program, container, VOLUMES, securityContext={"fsGroup": 7})
+    assert modes == [0o440, 0o640]
+
+
+@pytest.mark.parametrize("is_executable", [False, True])
+def test_a_restart_renews_variables_and_sub_paths(
+    capfd: pytest.CaptureFixture[str], is_executable: bool
+) -> None:
+    def program() -> None:
+        variables = " ".join(os.environ.get(f"X_{key}", "none") for key in "ab")
+        sys.stderr.write(f"{variables} {Path('/shop/one').read_text()}\n")
+        time.sleep(40)
+
+    if is_executable:
+        need_executables()
+    command = "sh -c 'echo $X_a ${X_b-none} $(cat /shop/one); sleep 40'"
+    sources = [
+        {"prefix": "X_", "configMapRef": {"name": "c"}},
+        {"secretRef": {"name": "absent", "optional": True}},
+    ]
+    container = {"envFrom": sources, "volumeMounts": MOUNTS[:1]}
+    run_as_pod(command if is_executable else program, container, VOLUMES, chaos_s=130)
+    lines = capfd.readouterr().err.splitlines()
+    assert lines[0].endswith("old old old")
+    assert lines[-1].endswith("new none new")
+
+
+def test_a_program_waits_for_the_file_of_a_variable() -> None:
+    source = {"fileKeyRef": {"volumeName": "e", "path": "settings", "key": "A"}}
+    container = {"env": [{"name": "A", "valueFrom": source}], "volumeMounts": MOUNTS[-1:]}
+    result = run_as_pod(lambda: time.sleep(1000), container, VOLUMES)
+    assert any(
+        "op cannot start" in one.text and "settings" in one.text for one in result.violations
+    )
+
+
+def need_executables() -> None:
     try:
         check_available()
     except NativeUnavailable as reason:
         pytest.skip(str(reason))
+
+
+def test_an_executable_gets_the_same_mounts_and_updates(capfd: pytest.CaptureFixture[str]) -> None:
+    need_executables()
     script = "while :; do echo $(cd /shop; ls -d scratch all/*; cat one all/a); sleep 20; done"
     run_as_pod(f"sh -c '{script}'", {"volumeMounts": MOUNTS}, VOLUMES, chaos_s=130)
     lines = capfd.readouterr().err.splitlines()

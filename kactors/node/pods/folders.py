@@ -266,6 +266,11 @@ class FileModes:
     group: int = -1
     credentials: tuple[str, ...] = ()
 
+    def of(self, path: str) -> int:
+        """Return the permissions of a file."""
+        mode = self.special.get(path, self.default)
+        return mode | _GROUP_READS if self.group >= 0 else mode
+
 
 def file_modes(volume: Object, user: int | None, group: int | None) -> FileModes | None:
     """Return the permissions for files that the cluster writes; ``None`` for other volumes.
@@ -323,11 +328,10 @@ def write_atomically(directory: Path, files: Mapping[str, bytes], modes: FileMod
             if not (fresh / parent).exists():
                 _make_directory(fresh / parent, modes)
         path.write_bytes(data)
-        mode = modes.special.get(name, modes.default)
         user = modes.user if name in modes.credentials else -1
         if max(user, modes.group) >= 0:
             os.chown(path, user, modes.group)
-        path.chmod(mode | _GROUP_READS if modes.group >= 0 else mode)
+        path.chmod(modes.of(name))
     link = directory / f"{_DATA}_tmp"
     link.unlink(missing_ok=True)
     link.symlink_to(fresh.name)

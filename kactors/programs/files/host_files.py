@@ -157,15 +157,20 @@ class HostFiles:
 
     @on_machine()
     def apply(self, change: Change) -> None:
-        """Put a file or a folder at a path, or remove what the host has there; it is synced."""
-        name = self._from_test(change.path)
+        """Put a file, a link, a folder or nothing at an absolute path; it is synced."""
+        self.refresh()
+        name = self.resolve(change.path, follow=False)
         if stat.S_ISDIR(change.mode) and os.path.isdir(self.real(name)):
             return
+        if os.path.lexists(self.real(name)):
+            self.claim(name)
         if self.owns(name):
-            self._note_claim(name)
             self._delete(name)
         if stat.S_ISDIR(change.mode):
             self.make_directory(name)
+        elif stat.S_ISLNK(change.mode):
+            os.symlink(change.data, self.claim(name))
+            self.adopt(name)
         elif change.mode:
             self.write(name, change.data)
             # Without root, the simulator could not read a file that its owner may not read.

@@ -3,9 +3,12 @@
 import shlex
 import stat
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
 from operator import itemgetter
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
+from zlib import crc32
 
 import attrs
 
@@ -18,8 +21,8 @@ from kactors.cluster.simulated import SimulatedCluster
 from kactors.node.errors import ConfigMissing, ContainerNotStarted, VolumeNotReady
 from kactors.node.machine import Life
 from kactors.node.pods.environment import environment_of, expand
-from kactors.node.pods.folders import FileModes, file_modes
-from kactors.node.pods.mounts import clean_path, mounts_of
+from kactors.node.pods.folders import FileModes, common_user, file_modes, volume_group
+from kactors.node.pods.mounts import clean_path, mounts_of, part_of_volume
 from kactors.node.proxy.variables import variables_for
 from kactors.node.runtime.cri import VolumeDir
 from kactors.scenario.runner.ground_truth import GroundTruth
@@ -30,6 +33,10 @@ _PATIENCE_S: Final = 10.0
 _RELAPSE_S: Final = 30.0
 #: The cluster's own mount, whose files every program gets anyway.
 _ACCOUNT: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
+_NOT_STARTED: Final = (ConfigMissing, ContainerNotStarted, VolumeNotReady)
+
+#: The modes and contents of files, links and folders, by their paths; parents come first.
+_Entries = dict[str, tuple[int, bytes]]
 
 
 @classes.define(eq=False)
@@ -40,9 +47,9 @@ class _Member:
         command: the one that runs, or is to run next.
         program: the started program; None while it waits.
         problem: the reason for which it waits.
-        variables: those of its pod's container.
+        variables: those of its pod's container at its latest start.
         volumes, mounts: the kubelet's directories for its pod, by name and by mount path.
-        files: the modes and contents that its host has got from these, by path.
+        files: the entries that its host has got from these.
         excused: the number of its ends up to the last second in which the cluster was not calm.
         judged: the number of its ends that have been searched for panics.
     """
@@ -54,7 +61,7 @@ class _Member:
     variables: Mapping[str, str] = attrs.Factory(dict)
     volumes: Mapping[str, VolumeDir] | None = None
     mounts: Mapping[str, VolumeDir] = attrs.Factory(dict)
-    files: dict[str, tuple[int, bytes]] = attrs.Factory(dict)
+    files: _Entries = attrs.Factory(dict)
     excused: int = 0
     judged: int = 0
 
@@ -137,7 +144,7 @@ class Programs:
                     self._name_after_services(custom.name, pod)
                     self._mount(member, pod)
                     _copy_changes(member, pod)
-            except (ConfigMissing, ContainerNotStarted, VolumeNotReady) as problem:
+            except _NOT_STARTED as problem:
                 member.problem = str(problem)
 
     def _name_after_services(self, host: str, pod: Object) -> None:
@@ -161,9 +168,7 @@ class Programs:
         options: dict[str, Any] = {}
         if custom.pod:
             pod = self._require_pod(custom)
-            variables = member.variables = self._variables_of(pod)
-            member.volumes, member.files = None, {}
-            self._mount(member, pod)
+            variables = self._create_container(member, pod)
             account = pod["spec"].get("serviceAccountName") or "default"
             options = {
                 "environment": {"HOSTNAME": pod["metadata"]["name"], **variables},
@@ -185,9 +190,26 @@ class Programs:
             command, name=custom.name, restart_after=custom.restart_after, **options
         )
         if custom.pod:
+            member.files = dict.fromkeys(member.files, (0, b""))  # an earlier version had them
             _copy_changes(member, pod)
+            member.program.on_start.append(partial(self._renew, member, variables))
         if isinstance(command, str) and not is_python(command):
             member.program.must_pause = custom.must_pause
+
+    def _create_container(self, member: _Member, pod: Object) -> Mapping[str, str]:
+        """Take the present variables and mounts, and return the former; raises as `_start`."""
+        member.variables, member.volumes = self._variables_of(pod), None
+        self._mount(member, pod)
+        return member.variables
+
+    def _renew(self, member: _Member, first: Mapping[str, str]) -> None:
+        """Give a program that starts again what a new container would get, if one could start."""
+        with suppress(*_NOT_STARTED):
+            pod = self._require_pod(member.custom)
+            now = self._create_container(member, pod)
+            changed = (name for name in {**first, **now} if first.get(name) != now.get(name))
+            member.program.changed_variables = {name: now.get(name) for name in changed}
+            _copy_changes(member, pod)
 
     def _require_pod(self, custom: CustomProgram) -> Object:
         namespace, _, name = custom.pod.rpartition("/")
@@ -209,7 +231,7 @@ class Programs:
         """Return the variables of a pod's first container. Raises: as `_start`."""
         from kactors.cluster.http_front import IN_CLUSTER
 
-        namespace, table = namespace_of(pod), self._life_of(pod).services
+        namespace, life = namespace_of(pod), self._life_of(pod)
         node = self._truth.get("nodes", "", pod["spec"]["nodeName"]) or {}
         has_links = pod["spec"].get("enableServiceLinks") is not False
         return environment_of(
@@ -217,7 +239,8 @@ class Programs:
             pod["spec"]["containers"][0],
             lambda wanted: self._truth.get(wanted.resource, namespace, wanted.name),
             allocatable=field(node, "status", "allocatable"),
-            services={**variables_for(table, namespace if has_links else ""), **IN_CLUSTER},
+            services={**variables_for(life.services, namespace if has_links else ""), **IN_CLUSTER},
+            read_file=partial(life.runtime.read_volume, pod, life.volumes[uid_of(pod)]),
         )
 
     def _mount(self, member: _Member, pod: Object) -> None:
@@ -265,8 +288,8 @@ def _copy_changes(member: _Member, pod: Object) -> None:
     """Copy to a program's host what the kubelet has changed in the volumes of its pod."""
     from kactors.programs.files.handover import Change
 
-    before, member.files = member.files, _mounted_files(pod, member.mounts)
-    for path in before:
+    before, member.files = member.files, _mounted_files(member, pod)
+    for path in reversed(before):
         if path not in member.files:
             member.program.provide(Change(path))
     for path, entry in member.files.items():
@@ -274,19 +297,34 @@ def _copy_changes(member: _Member, pod: Object) -> None:
             member.program.provide(Change(path, *entry))
 
 
-def _mounted_files(pod: Object, mounts: Mapping[str, VolumeDir]) -> dict[str, tuple[int, bytes]]:
-    """Return the modes and contents of the mounted files and folders, by their paths."""
+def _mounted_files(member: _Member, pod: Object) -> _Entries:
+    """Return all that the mounts of a program show."""
     specs = {volume["name"]: volume for volume in pod["spec"].get("volumes") or ()}
-    entries: dict[str, tuple[int, bytes]] = {}
+    entries: _Entries = {}
     wanted = pod["spec"]["containers"][0].get("volumeMounts") or ()
-    for mount in sorted(wanted, key=itemgetter("mountPath")):  # an inner mount hides outer files
-        spec, top = specs[mount["name"]], clean_path(mount["mountPath"])
-        if top == _ACCOUNT or "hostPath" in spec:
+    for mount in sorted(wanted, key=itemgetter("mountPath")):
+        spec, top = specs[mount["name"]], PurePosixPath(clean_path(mount["mountPath"]))
+        if str(top) == _ACCOUNT or "hostPath" in spec:
             continue
-        modes = file_modes(spec, None, None) or FileModes()
-        entries[top] = stat.S_IFDIR, b""
-        for name, data in mounts[mount["mountPath"].rstrip("/")].files.items():
-            in_volume = str(PurePosixPath(mount.get("subPath") or "", name))
-            mode = stat.S_IFREG | modes.special.get(in_volume, modes.default)
-            entries[str(PurePosixPath(top, name))] = mode, data
+        for folder in (*reversed(top.parents), top):  # an inner mount hides outer files
+            if folder == top or str(folder.parent) in entries:
+                entries[str(folder)] = stat.S_IFDIR, b""
+        files = member.mounts[mount["mountPath"].rstrip("/")].files
+        modes = file_modes(spec, common_user(pod), volume_group(pod))
+        part = part_of_volume(mount, member.variables)
+        if modes is not None and not part:
+            top = _add_links(entries, top, files)
+        for name, data in files.items():
+            mode = (modes or FileModes()).of(str(PurePosixPath(part, name)))
+            entries[str(top / name)] = stat.S_IFREG | mode, data
     return entries
+
+
+def _add_links(entries: _Entries, top: PurePosixPath, files: Mapping[str, bytes]) -> PurePosixPath:
+    """Add the links of `write_atomically`, which watchers follow; return the folder for files."""
+    version = f"..{crc32(repr(sorted(files.items())).encode())}"
+    entries[str(top / version)] = stat.S_IFDIR, b""
+    entries[str(top / "..data")] = stat.S_IFLNK, version.encode()
+    for name in (path.partition("/")[0] for path in files):
+        entries[str(top / name)] = stat.S_IFLNK, f"..data/{name}".encode()
+    return top / version
