@@ -24,12 +24,17 @@ import attrs
 from kactors import classes
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
+from kactors.faults.fault import Fault
+from kactors.faults.plan import FaultPlan
 from kactors.runtime.user_modules import run_as_module
 from kactors.scenario.errors import BrokenFile, InvalidScenario
 from kactors.scenario.manifest_files import UnrepeatableChart
-from kactors.scenario.places import Places, collected_definitions
+from kactors.scenario.places import Definition, Places, collected_definitions
 from kactors.scenario.scenario import Scenario
+from kactors.scenario.script.etcd_steps import EtcdStep
+from kactors.scenario.script.steps import Step
 from kactors.scenario.shipped import find_scenario
+from kactors.scenario.targets import Targets
 from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
 from kactors.search.user_code import Reference, users_line
 from kactors.wire.documents import MalformedDocument, decoded
@@ -179,7 +184,7 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
         warnings.simplefilter("always", UnrepeatableChart)
         loaded = _load(path, images, text)
     python = None if loaded.description is not None else (split_selector(path)[0], loaded.source)
-    places = Places(tuple(definitions), python)
+    places = Places(_with_forms(definitions, loaded.scenario), python)
     loaded = attrs.evolve(loaded, scenario=attrs.evolve(loaded.scenario, places=places))
     if loaded.seed is not None:
         loaded = attrs.evolve(loaded, scenario=loaded.scenario.as_saved(loaded.seed))
@@ -188,6 +193,19 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
         if other.category is not UnrepeatableChart:
             warnings.showwarning(other.message, other.category, other.filename, other.lineno)
     return attrs.evolve(loaded, warnings=tuple(dict.fromkeys(own)))
+
+
+def _with_forms(definitions: Iterable[Definition], scenario: Scenario) -> tuple[Definition, ...]:
+    """Return definitions with the forms that their faults and steps have in a run."""
+    targets = Targets(scenario)
+
+    def forms_of(part: object) -> tuple[object, ...]:
+        faults = part if isinstance(part, tuple) else (part,)
+        if all(isinstance(fault, Fault) for fault in faults):
+            return targets.plan(FaultPlan(faults)).faults
+        return (targets.step(part),) if isinstance(part, Step | EtcdStep) else ()
+
+    return tuple(attrs.evolve(one, forms=forms_of(one.part)) for one in definitions)
 
 
 def _load(path: Path, images: Sequence[str], text: str | None) -> LoadedScenario:

@@ -30,6 +30,7 @@ class Definition:
     Attributes:
         lines: the line of each value in its document; None if the file has to be read for them.
         keys: where it is in that document.
+        forms: the faults or steps that it stands for in a run, if its targets have short forms.
     """
 
     part: Any
@@ -37,6 +38,7 @@ class Definition:
     line: int
     lines: Mapping[Keys, int] | None = None
     keys: Keys = ()
+    forms: tuple[Any, ...] = ()
 
     def position(self, path: Keys = ()) -> Position:
         """Return the position of a field, or of the nearest thing around it that the file has."""
@@ -92,11 +94,11 @@ class Places:
         """Return the definition of a step, a fault or an object; None if it is not certain."""
         alike = []
         for definition in self.definitions:
-            group = definition.part if isinstance(definition.part, tuple) else (definition.part,)
-            if part in group:
+            forms = definition.forms or (definition.part,)
+            if part in forms:
                 return definition
-            # A zone has been replaced by its hosts since.
-            if type(definition.part) is type(part) and _start(definition.part) == _start(part):
+            # A zone or a role has been replaced by its hosts since.
+            if any(type(form) is type(part) and _start(form) == _start(part) for form in forms):
                 alike.append(definition)
         if len(alike) == 1 and _start(part) is not None:
             return alike[0]

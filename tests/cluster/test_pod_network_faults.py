@@ -6,7 +6,7 @@ from kactors.api.meta import is_true
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.traffic import TrafficTarget
 from kactors.faults import At, Constant, For, PodDelay, PodLoss, PodPartition, PodThrottle
-from kactors.node.proxy.dataplane import POD_NETWORK_FAULT
+from kactors.node.proxy.obstacle import Stop
 from kactors.scenario.chaos_manifests import read_chaos_manifests
 from tests.node.test_program_routes import Network, pod
 
@@ -99,7 +99,7 @@ def test_a_call_that_times_out_records_the_fault_as_its_cause(network):
     network.world.run_for(2)
     traffic.stop()
     network.world.run_for(5)
-    assert {call.attempt.problem for call in traffic.failures} == {POD_NETWORK_FAULT}
+    assert {call.attempt.obstacle.stop for call in traffic.failures} == {Stop.POD_NETWORK}
 
 
 def test_a_partition_like_a_network_policy_lets_probes_pass(network):

@@ -71,9 +71,9 @@ def test_a_single_pod_is_away_for_its_start_in_a_drain_and_six_minutes_after_a_l
 
 @pytest.mark.slow
 def test_the_chain_leads_from_the_event_to_the_end_of_the_outage(single):
-    chain = [cause.text for cause in single.findings[0].impacts[0].chain]
+    chain = [row.text for row in single.findings[0].impacts[0].explanation.parts()["Trigger"]]
     assert chain[0] == "node n1 loses power, with the only pod"
-    assert any("toleration for the lost node expired" in text for text in chain)
+    assert any(text.startswith("the node controller evicted pod") for text in chain)
     assert chain[-1] == "the outage has ended"
 
 

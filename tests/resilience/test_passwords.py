@@ -18,7 +18,8 @@ from kactors.resilience.terms import Cause
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import ChartOptions
-from kactors.scenario.why.objects import Cause as Link
+from kactors.scenario.why.explanation import Cause as Link
+from kactors.scenario.why.explanation import Explanation
 from kactors.wire.yaml_writer import yaml_text
 from tests.resilience import (
     test_check,
@@ -46,7 +47,9 @@ from tests.scenario.test_manifest_sources import write
 CAVEAT = "Do not apply this as shown"
 QUOTE = f"login with {IN_SECRET} failed"
 CALM = Impact(event="rollout", nodes=("n1", "n2"), seconds=(Second(2, down=False),))
-OUTAGE = attrs.evolve(CALM, seconds=(Second(0, down=True),), chain=(Link(0.0, QUOTE, "pod"),))
+OUTAGE = attrs.evolve(
+    CALM, seconds=(Second(0, down=True),), explanation=Explanation((Link(0.0, QUOTE, "pod"),))
+)
 
 
 def check(objects, impact=CALM, wait_reason=None, **settings):

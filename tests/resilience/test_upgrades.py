@@ -126,7 +126,7 @@ def test_a_changed_selector_is_a_finding_and_the_old_one_can_be_upgraded_and_rol
     assert "all fixes together, the selected events were run" in wording.outlook(result)
     for impact in map(result.fix_search.final.row("web").get, BOTH):
         assert (impact.calls > 100, impact.lost) == (True, 0)
-        assert any("marked as ready" in cause.text for cause in impact.chain)
+        assert impact.explanation.blockers == ()
 
 
 @pytest.mark.slow

@@ -437,7 +437,7 @@ class Course:
                 text = f"{shown} was not carried out in {tries}: {step.problem}"
                 signature = f"liveness: step {step.step.partition('(')[0]}"
                 finding = Notice("step-failed", text, step=step.summary)
-                why = explain_step(environment.records, step.summary, step.ended_s)
+                why = explain_step(environment.records, step.summary, step.begun_s, step.ended_s)
                 violation = Violation("liveness", signature, finding, step.ended_s, explanation=why)
                 environment.object_to(violation)
 

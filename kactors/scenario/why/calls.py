@@ -18,6 +18,7 @@ from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
 from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.traffic import Call, CallOutcome, service_named
+from kactors.faults.when import matches, matches_address, may_cross
 from kactors.node.proxy.dataplane import NETWORK_ACTOR, Attempt
 from kactors.node.proxy.obstacle import Obstacle, Stop
 from kactors.node.runtime.addresses import declares, ports_of
@@ -44,7 +45,7 @@ from kactors.scenario.why.objects import (
     selects,
     workload_of,
 )
-from kactors.scenario.why.records import Records
+from kactors.scenario.why.records import FaultPeriod, Records
 from kactors.scenario.why.settings import behaviour, by_field, container_path
 from kactors.scenario.why.unready import states_of
 from kactors.scenario.why.workloads import Shortage, is_ready, loss_of, not_replaced, workloads_of
@@ -54,6 +55,7 @@ _UNKNOWN: Final = ", for an unknown reason"
 _NAMED_MAX: Final = 3
 #: In a healthy cluster, every proxy has heard of a deleted pod after this time.
 _PROPAGATION_S: Final = 2.0
+_MOMENT_S: Final = 1e-6
 #: A client of the API may take this long to replace a connection that has died, and to catch up.
 _RECONNECTION_S: Final = 60.0
 #: Maximum distinct routes of failed calls that are analysed.
@@ -301,7 +303,12 @@ class _Route:
                     cause = self._link(f"{text}: pod {name_of(ready)} has no port named {target}")
                     path = ("ports", index, "targetPort")
                     return self._by_service(cause, path, "name a port of the pods")
-            return self._stale_rule(f"pod {name_of(ready)} was ready, but had no rule yet")
+            stale = self._stale_rule(f"pod {name_of(ready)} was ready, but had no rule yet")
+            ready_s = records.seconds(life_of(records, ready, at_s).changes[-1].at_ns)
+            if stale.cause is not None or at_s - ready_s > _PROPAGATION_S:
+                return stale
+            self._at_s = ready_s - _MOMENT_S  # the call has met the very end of an outage
+            return self._no_endpoint(text)
         had = [
             life.last
             for life in lives_in(records, self.service[0], at_s)
@@ -431,7 +438,8 @@ class _Route:
             gone = loss_of(records, life, self._span[1]) or down
             return self._link(f"pod {life.called} no longer had its address on {life.node}", gone)
         if not service:
-            return self._name_problem() or self._link(f"nothing has the address {obstacle.ip}")
+            problem = self._name_problem() if service_named(self._call.name) else None
+            return problem or self._link(f"nothing has the address {obstacle.ip}")
         ports = [port["port"] for port in service["spec"].get("ports") or ()]
         if ports and obstacle.port not in ports:
             text = f"Service {self.service[1]} has no port {obstacle.port}, only {listed(ports)}"
@@ -526,12 +534,28 @@ class _Route:
         target = f"pod {life.called} on {host}" if life else host
         if node == ADMIN_HOST and service_named(self._call.name):
             target = f"{host}, to which the load balancer sent the call,"
+
+        def is_stopped(period: FaultPeriod) -> bool:
+            return period.stops(f"{host}/{NETWORK_ACTOR}")
+
+        def is_withheld(period: FaultPeriod) -> bool:
+            pattern = getattr(period.fault, "messages", None)
+            if pattern is None or not matches(pattern.tag, "node.connect"):
+                return False
+            return any(
+                may_cross(pattern, source, target) and matches_address(end, host, NETWORK_ACTOR)
+                for source, target, end in (
+                    (node, host, pattern.target),
+                    (host, node, pattern.source),
+                )
+            )
+
         cause = (
             host_down(records, self._node, *self._span)
             or way_trouble(records, node, host, *self._span)
-            or actor_down(records, host, [NETWORK_ACTOR], *self._span)
+            or effect_of(records, self._span, is_stopped, f"the network of {host} was stopped")
             or self._delay(self._obstacle.pod_uid, host)
-            or self._effect(lambda fault: fault.kind in {"Drop", "Hold"}, "messages were withheld")
+            or effect_of(records, self._span, is_withheld, "messages were withheld")
         )
         if (
             life is not None

@@ -12,6 +12,7 @@ from kactors.plain_text import listed
 from kactors.scenario.why.explanation import Cause
 from kactors.scenario.why.objects import author_text
 from kactors.scenario.why.records import FaultPeriod, Records
+from kactors.transport.envelope import Address
 from kactors.transport.streams.sim.pod_links import LinkEnd
 
 #: The components of the masters without which no other one works.
@@ -77,18 +78,18 @@ def host_down(
 def actor_down(
     records: Records, host: str, actors: Sequence[str], begin_s: float, end_s: float
 ) -> Cause | None:
-    """Return the fault that has stopped one of a host's components in a time span."""
+    """Return the fault that has stopped one of a host's components, or cut it off from the API."""
     span = begin_s, end_s
-    stops = (
-        effect_of(
-            records,
-            span,
-            partial(FaultPeriod.stops, address=f"{host}/{actor}"),
-            f"{actor} on {host} was stopped",
-        )
-        for actor in actors
-    )
-    return next(filter(None, stops), None)
+    storage = [Address(master, name) for master in records.masters for name in _STORAGE]
+    for actor in actors:
+        address = Address(host, actor)
+        stops = partial(FaultPeriod.stops, address=f"{host}/{actor}")
+        withholds = partial(FaultPeriod.withholds, address=address, others=storage)
+        if cause := effect_of(records, span, stops, f"{actor} on {host} was stopped") or effect_of(
+            records, span, withholds, f"{actor} on {host} was cut off"
+        ):
+            return cause
+    return None
 
 
 def cut(records: Records, host: str, other: str, begin_s: float, end_s: float) -> Cause | None:

@@ -1,4 +1,4 @@
-"""What has become of each pod of a run, for ``kactors why`` and for reports."""
+"""The fate of each pod of a run, for ``kactors why`` and for reports."""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -165,9 +165,9 @@ def explain_pods(records: Records, lives: Iterable[PodLife]) -> Explanation:
     )
 
 
-def explain_step(records: Records, summary: str, at_s: float) -> Explanation:
+def explain_step(records: Records, summary: str, begun_s: float, at_s: float) -> Explanation:
     """Explain a step that was not carried out: its refused writes, and the pods that it awaits."""
-    step = records.step(summary)
+    step = records.step(summary, begun_s)
     if step is None:
         return Explanation()
     refused = [key for key, refusal in records.refusals.items() if refusal.step is step]

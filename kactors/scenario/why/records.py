@@ -24,6 +24,7 @@ from kactors.apiserver.server import ApiServer
 from kactors.faults.checks import as_call
 from kactors.faults.fault import Fault
 from kactors.faults.network_fault import NetworkFault
+from kactors.faults.when import matches_address
 from kactors.node.runtime.cri import ContainerStatus
 from kactors.plain_text import listed
 from kactors.scenario.places import Places
@@ -33,6 +34,7 @@ from kactors.scheduler.algorithm import FitError
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.scheduler import Scheduler
+from kactors.transport.envelope import Address
 from kactors.transport.link import LinkRule
 from kactors.transport.streams.sim.pod_links import LinkEnd
 
@@ -157,6 +159,19 @@ class FaultPeriod:
     def stops(self, address: str) -> bool:
         """Return whether the fault is one of the actor at an address."""
         return getattr(self.fault, "address", "") == address
+
+    def withholds(self, address: Address, others: Iterable[Address]) -> bool:
+        """Return whether the fault drops or holds messages between an actor and some others."""
+        pattern = getattr(self.fault, "messages", None)
+        # The members of etcd depend on every kind of their messages.
+        if pattern is None or not (pattern.tag == "*" or address.name == "etcd"):
+            return False
+        return any(
+            matches_address(pattern.source, *source) and matches_address(pattern.target, *target)
+            for other in others
+            if other != address
+            for source, target in ((address, other), (other, address))
+        )
 
     def parts(self, host: str, others: Iterable[str]) -> bool:
         """Return whether the fault disconnects a host from some of the others."""
@@ -496,9 +511,15 @@ class Records:
         noted = self._kills.get((uid, container, attempt))
         return None if noted is None else (self.seconds(noted[1]), self.beginning_of(noted[0]))
 
-    def step(self, summary: str) -> Any:
-        """Return the latest step with a summary that has begun; None without one."""
-        return next((step for step, _ in reversed(self._steps) if step.summary == summary), None)
+    def step(self, summary: str, begun_s: float) -> Any:
+        """Return the step that has begun at a time; a role in its summary has been resolved."""
+        kind = summary.partition(" ")[0]
+        later = [
+            step
+            for step, at_ns in self._steps
+            if step.summary.partition(" ")[0] == kind and self.seconds(at_ns) >= begun_s
+        ]
+        return next((step for step in later if step.summary == summary), next(iter(later), None))
 
     def beginning(self, period: FaultPeriod) -> Cause:
         """Return the beginning of a fault as a cause."""

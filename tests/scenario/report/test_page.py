@@ -8,8 +8,8 @@ import pytest
 from kactors.scenario import Always, FaultPlan, Ready, Running, Topology
 from kactors.scenario.report import draw
 from kactors.scenario.runner.timeline import FaultSpan, GoalOutcome, HostSpan, Timeline
-from kactors.scenario.why.objects import Cause
-from kactors.scenario.why.pods import Explanation
+from kactors.scenario.why.explanation import Cause, Edit, Explanation
+from kactors.scenario.why.pods import PodFate
 from tests.scenario.report.outcomes import VIOLATION, made, sample, timeline
 from tests.scenario.tiny import tiny
 
@@ -121,14 +121,16 @@ def test_nothing_comes_from_elsewhere() -> None:
 
 def test_a_violation_shows_the_chain_of_causes() -> None:
     """Each cause with its time, and what to do; texts of users stay texts."""
-    causes = (Cause(-3.0, "the <fault> struck", "fault"), Cause(9.5, "pod a went", "audit"))
-    why = Explanation("a", "pod a was evicted", causes, "start node n1 again")
-    page = draw(made(violations=(attrs.evolve(VIOLATION, why=(why,)),), pods=(why,)))
+    edit = Edit("raise it", "Deployment <web>", "spec.replicas", "web.yaml", 6)
+    loss = Cause(9.5, "pod a went", "audit", Cause(-3.0, "the <fault> struck", "fault"))
+    why = Explanation((loss,), (Cause(None, "it has no replica", "field", edits=(edit,)),))
+    violation = attrs.evolve(VIOLATION, explanation=why)
+    page = draw(made(violations=(violation,), pods=(PodFate("a", "pod a was evicted", why),)))
     assert "pod a was evicted" in page
     assert "the &lt;fault&gt; struck" in page
     assert "<time>at first</time>" in page  # not as if it were three seconds ago
     assert "<time>9.5 s</time>" in page
-    assert "To do: start node n1 again" in page
+    assert "spec.replicas of Deployment &lt;web&gt;: raise it <code>web.yaml:6</code>" in page
     assert "Why 1 pod ended, restarted or did not run" in page
 
 

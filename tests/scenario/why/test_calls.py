@@ -2,6 +2,7 @@
 
 import pytest
 
+from kactors.cluster.traffic import Call, CallOutcome
 from kactors.scenario import (
     Calls,
     Scenario,
@@ -10,8 +11,8 @@ from kactors.scenario import (
     service,
     stateful_set,
 )
-from kactors.scenario.runner import availability
 from kactors.scenario.runner.run import Options, prepare, resume
+from kactors.scenario.why.calls import _phases
 
 pytestmark = pytest.mark.slow
 
@@ -45,18 +46,20 @@ def test_each_phase_of_an_outage_has_the_reason_of_its_own_time():
     problems = _problems_of_db(script=[update], container=probe)
 
     (pulling, pulls), (probing, probes) = list(problems.items())[:2]
-    assert pulling.endswith('pod db-0 is pending: Pulling image "db:2"')
+    assert 'pod db-0 is pending: Pulling image "db:2"' in pulling
     assert "Readiness probe failed" in probing
     assert (pulls, probes) == (pytest.approx(20, abs=3), pytest.approx(7, abs=3))
 
 
-def test_few_calls_are_explained_even_if_each_has_another_reason(monkeypatch):
+def test_few_calls_are_explained_even_if_each_has_another_reason():
     explained = []
-    monkeypatch.setattr(
-        availability, "call_problem", lambda _, call: explained.append(call) or str(call)
-    )
+    calls = [
+        Call(began_s, 1, "n1", name, CallOutcome.REFUSED)
+        for name in ("web", "db")
+        for began_s in range(5000)
+    ]
 
-    phases = list(availability._phases(None, [range(5000), range(5000)]))
+    phases = list(_phases(calls, lambda call: explained.append(call) or call))
 
     assert sum(count for _, count in phases) == 10_000
     assert len(explained) < 500

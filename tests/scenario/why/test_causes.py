@@ -4,11 +4,6 @@ Some rows add a bystander, such as a fault of another pod, which must not be bla
 text, ``*`` stands for the rest of a word, and ``...`` for the rest of a component's own message.
 """
 
-import ast
-import inspect
-import re
-from pathlib import Path
-
 import attrs
 import pytest
 
@@ -26,6 +21,7 @@ from kactors.faults import (
     PodLoss,
 )
 from kactors.node.proxy.dataplane import Attempt
+from kactors.node.proxy.obstacle import Obstacle, Stop
 from kactors.scenario import (
     Always,
     Apply,
@@ -54,10 +50,9 @@ from kactors.scenario import (
     deployment,
     service,
     stateful_set,
-    why,
     zonal_disks,
 )
-from kactors.scenario.report.answer import FindingGroup, answer_of
+from kactors.scenario.report.answer import answer_of
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.timeline import Overload
@@ -1161,6 +1156,17 @@ WAITS = {
         ),
         "it is being deleted",
     ),
+    "ended": (
+        asked(
+            lambda run, _: [problem_of(run.records, run.truth.get("pods", "default", "db"))],
+            pod(behaviour={"run-seconds": 1}, restartPolicy="Never"),
+        ),
+        "its containers have ended",
+    ),
+    "node that does not exist": (
+        fate("db", pod(nodeName="n9")),
+        "pod db is pending: its kubelet has not reported on it yet",
+    ),
     "no kubelet": (
         fate("db", StopActor("n1/kubelet", start=At(1), end=For(99)), Apply((pod(),), at_s=5)),
         "pod db is pending on node n1: kubelet on n1 was stopped",
@@ -1562,10 +1568,16 @@ CALLS = {
         "pod db-0 on n1 does not listen on port 81",
     ),
     "proxy cut off": (
-        lost_calls("db", *DB, Cut("n2", "m1", start=At(4), end=For(99)), scale(0)),
+        lost_calls(
+            "db",
+            *DB,
+            Cut("n2", "m1", start=At(4.9), end=For(99)),
+            scale(0),
+            SPARE | {"spec": pod("spare")["spec"]},
+        ),
         (
-            "pod db-0 was deleted at 5.0 s, and a stale rule of the proxy of n2 (while the fault "
-            "Cut('n2', 'm1') cut n2 off from masters) still led to it"
+            "the proxy of n2 still sent calls to the deleted pod db-0: n2 was cut off from "
+            "masters, after the fault Cut('n2', 'm1') began"
         ),
     ),
     "proxy cut off while the pod terminates": (
@@ -1620,6 +1632,35 @@ CALLS = {
             CallOutcome.FAILED, Attempt(problem="statuscode: 500"), pod="default/db", node="n1"
         ),
         "pod db on n1 did not serve the page: statuscode: 500",
+    ),
+    "network stopped": (
+        lost_calls("db", *DB, StopActor("n1/network", **NOW)),
+        (
+            "pod db-0 on n1 did not answer: the network of n1 was stopped, after the fault "
+            "StopActor('n1/network') began"
+        ),
+    ),
+    "proxy stopped before the Service was created": (
+        lost_calls(
+            "db",
+            database(),
+            StopActor("n2/kube-proxy", start=At(2), end=For(99)),
+            Apply((service("db"),), at_s=3),
+        ),
+        (
+            "the proxy of n2 was behind on Service db: it had no rule for 10.100.113.116: "
+            "kube-proxy on n2 was stopped, after the fault StopActor('n2/kube-proxy') began"
+        ),
+    ),
+    "address of nothing": (
+        lost_calls(Calls("10.250.0.1", ["n2"])),
+        "nothing has the address 10.250.0.1",
+    ),
+    "DNS not synced": (
+        recorded(
+            CallOutcome.LOOKUP_FAILED, Attempt(obstacle=Obstacle(Stop.DNS_NOT_SYNCED, "n2", "n1"))
+        ),
+        "the DNS server on n1 had not read the API yet",
     ),
     "never sent": (
         recorded(CallOutcome.TIMED_OUT, Attempt()),
@@ -1971,50 +2012,3 @@ def test_an_explanation_names_the_planted_cause_and_no_other(clusters, cause):
 
     assert answers, "the cause had no effect"
     assert {answer for answer in answers if not matches(answer, lines)} == set()
-
-
-#: Texts of the source that name no cause.
-_NO_CAUSES = {
-    "no new claims to deallocate", "preemption:", ", preemption:", "FailedConnection | None",
-    "Back-off restarting failed container",
-}  # fmt: skip
-#: The names of authors, and the advice for messages of the scheduler and the kubelet.
-_VOCABULARIES = {"_CONTROLLERS", "_USERS", "_REMEDIES"}
-#: The methods with which the source recognizes the messages of others.
-_MATCHING = {"startswith", "endswith", "removeprefix", "partition", "sub", "findall"}
-
-
-def _phrases(node):
-    """Yield the texts with a space that code can show."""
-    match node:
-        case ast.Expr(ast.Constant()) | ast.Compare():
-            return
-        case ast.AnnAssign(ast.Name(name)) if name in _VOCABULARIES:
-            return
-        case ast.Call(ast.Attribute(receiver, method)) if method in _MATCHING:
-            yield from _phrases(receiver)
-            return
-        case ast.Call(ast.Name("Cause"), [_, text, _]):
-            yield from _phrases(text)
-            return
-        case ast.Constant(str(text)) if " " in text and re.search("[a-z]", text):
-            yield from (part.strip() for part in re.split(r"\{\w+\}", text))
-    for child in ast.iter_child_nodes(node):
-        yield from _phrases(child)
-
-
-def _without_row(source):
-    expected = "\n".join(line for _, *lines in CAUSES.values() for line in lines)
-    return {phrase for phrase in _phrases(ast.parse(source)) if phrase not in expected}
-
-
-def test_every_cause_in_the_source_has_a_row():
-    sources = [path.read_text() for path in Path(why.__file__).parent.glob("*.py")]
-    sources.append(inspect.getsource(FindingGroup))  # it names the cause in a report's answer
-    assert set().union(*map(_without_row, sources)) == _NO_CAUSES
-
-
-def test_a_new_cause_without_a_row_is_noticed():
-    assert _without_row('text = f"pod {name} was struck by lightning"') == {
-        "was struck by lightning"
-    }

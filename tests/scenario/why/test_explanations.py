@@ -150,7 +150,7 @@ def not_rolled_out(*parts, **more):
 
 def stuck_drain(*parts):
     def question(run, _):
-        return [lines_of(explain_step(run.records, "Drain n1", run.clock.now_s))]
+        return [lines_of(explain_step(run.records, "Drain n1", 5, run.clock.now_s))]
 
     return asked(question, *parts, Drain("n1", at_s=5), until=15)
 
@@ -393,6 +393,41 @@ SCHEDULING = {
         (
             "Change: spec.template.spec.topologySpreadConstraints of Deployment web: use "
             "whenUnsatisfiable: ScheduleAnyway, or add nodes where they lack"
+        ),
+    ),
+    "host port taken": (
+        unready(web(3, container={"ports": [{"containerPort": 80, "hostPort": 80}]})),
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 2 node(s) didn't have free "
+            "ports for the requested pod ports"
+        ),
+        (
+            "Blocker: because on n1 and n2: node(s) didn't have free ports for the requested "
+            "pod ports"
+        ),
+        (
+            "Change: spec.template.spec.containers[0].ports of Deployment web: use another "
+            "hostPort, or add nodes"
+        ),
+    ),
+    "no pod to be near": (
+        unready(
+            web(
+                affinity={
+                    "podAffinity": {
+                        REQUIRED: [OF_WEB | {"labelSelector": {"matchLabels": {"app": "db"}}}]
+                    }
+                }
+            )
+        ),
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 2 node(s) didn't match pod "
+            "affinity rules"
+        ),
+        "Blocker: because on n1 and n2: node(s) didn't match pod affinity rules",
+        (
+            "Change: spec.template.spec.affinity.podAffinity of Deployment web: make it a "
+            "preference, or run those pods"
         ),
     ),
     "no scheduler": (
@@ -936,6 +971,17 @@ CONTAINERS = {
         "Blocker: pod web-* is pending: FailedMount: MountVolume.SetUp failed: volume ...",
         "Blocker: because its volume has failed",
     ),
+    "one volume for two nodes": (
+        unready(
+            zonal_disks("disks", default=False),
+            claim(storageClassName="disks"),
+            web(2, affinity={"podAntiAffinity": {REQUIRED: [OF_WEB]}}, **USES_CLAIM),
+            on=ONE_ZONE,
+            after=30,
+        ),
+        "Blocker: pod web-* is pending: FailedAttachVolume: Multi-Attach error for volume ...",
+        ("Change: spec.replicas of Deployment web: run one replica, or use a ReadWriteMany volume"),
+    ),
     "volume of the old pod": (
         not_rolled_out(
             zonal_disks("disks", default=False),
@@ -1024,6 +1070,28 @@ WORKLOADS = {
         "Blocker: because kubernetes-admin changed ... of Deployment web",
         "Blocker: Deployment web stops all its pods before it starts a new one",
         "Change: spec.strategy of Deployment web: use RollingUpdate with maxUnavailable: 0",
+    ),
+    "controllers cut off": (
+        not_rolled_out(
+            web(),
+            Drop(
+                Messages(source="m1/kube-controller-manager*", target="m1/kube-apiserver"),
+                start=At(4),
+                end=For(99),
+            ),
+            rollout(),
+        ),
+        "Trigger: the step SetImage web began",
+        (
+            "Trigger: kubernetes-admin changed spec.template.spec.containers[web].image from "
+            "web:1 to web:2 of Deployment web"
+        ),
+        "Blocker: the controllers do not act on Deployment web",
+        "Blocker: because kube-controller-manager on m1 was cut off",
+        (
+            "Blocker: because the fault Drop(Messages(source='m1/kube-controller-manager*', "
+            "target='m1/kube-apiserver')) began"
+        ),
     ),
     "no controllers": (
         not_rolled_out(
@@ -1179,10 +1247,9 @@ CALLS = {
             DeletePods("default/app=web", start=At(15)),
             after=16,
         ),
-        (
-            "Blocker: the proxy of n2 was behind on Service web: pod web-* was ready, but had "
-            "no rule yet, * times in all"
-        ),
+        "Trigger: the fault DeletePods('default/app=web') began",
+        "Trigger: a fault deleted pod web-*",
+        "Blocker: pod web-* is pending: containers with unready status: [web]",
     ),
     "container killed": (
         unserved(
@@ -1226,10 +1293,6 @@ CALLS = {
         "Trigger: host n1 was down until 11.5 s",
         "Trigger: container web of pod web-* was lost with its host",
         "Trigger: pod web-* no longer had its address on n1, * times in all",
-        (
-            "Blocker: the proxy of n2 was behind on Service web: pod web-* was ready, but had "
-            "no rule yet"
-        ),
         "Blocker: pod web-* is running and not ready: containers with unready status: [web]",
         "Blocker: because container web of pod web-* was lost with its host",
     ),

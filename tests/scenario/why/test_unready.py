@@ -5,7 +5,7 @@ import pytest
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.pods import troubled
 from kactors.scenario.why.records import Records
-from kactors.scenario.why.unready import reason_of, remedy_for
+from kactors.scenario.why.unready import reason_of, states_of
 
 MISSING = 'MountVolume.SetUp failed: configmap "kube-root-ca.crt" not found'
 UNREADY = "containers with unready status: [main]"
@@ -28,7 +28,7 @@ class Story:
         before = self.pod if self.pod and self.pod["metadata"]["uid"] == uid else None
         self.pod = {
             "metadata": {"name": "web", "namespace": "default", "uid": uid},
-            "spec": {"nodeName": "n1"},
+            "spec": {"nodeName": "n1", "containers": [{"name": "main", "image": "web:1"}]},
             "status": {
                 "conditions": [condition],
                 "containerStatuses": [{"name": "main", **container}],
@@ -43,7 +43,7 @@ class Story:
         self.records.record_event({"involvedObject": about, "reason": reason, "message": message})
 
     def reason(self, pod):
-        return reason_of(self.records, pod)[0]
+        return reason_of(self.records, pod)
 
 
 @pytest.fixture
@@ -105,25 +105,13 @@ def test_an_eviction_is_named_before_the_pod_has_failed(story):
 def test_no_remedy_is_guessed_from_the_message_of_a_container(story):
     ended = {"terminated": {"exitCode": 1, "message": "the secret is too short"}}
     crashed = story.status(state={"waiting": {"reason": "CrashLoopBackOff"}}, lastState=ended)
-    assert reason_of(story.records, crashed)[1] == "see the last lines of its log"
+    assert states_of(story.records, crashed)[0].edits == ()
 
 
-@pytest.mark.parametrize(
-    ("problem", "remedy"),
-    [
-        ("1 node(s) didn't match pod anti-affinity rules", "add nodes, or loosen the anti-"),
-        ("1 node(s) didn't match pod topology spread constraints", "add nodes in the zones"),
-        ("1 node(s) didn't match PersistentVolume's node affinity", "add a node that can reach"),
-        ("", "bring back a node that is lost"),
-    ],
-)
-def test_the_taint_of_a_lost_node_does_not_hide_what_the_other_nodes_lack(problem, remedy):
-    assert remedy_for(f"{problem}, 1 node(s) had untolerated taint(s)").startswith(remedy)
-
-
-def test_an_image_that_does_not_fit_on_the_disk_need_not_be_pushed():
-    message = 'Failed to pull image "db": failed to pull and unpack image "db": '
-    assert remedy_for(f"{message}no space left on device") == "free space on the node's disk"
+def test_an_image_that_does_not_fit_on_the_disk_need_not_be_pushed(story):
+    pulling = story.status()
+    story.event("Failed", 'Failed to pull image "web:1": no space left on device')
+    assert states_of(story.records, pulling)[0].edits == ()
 
 
 def test_restarts_count_towards_the_limit_of_explanations(story):
