@@ -5,11 +5,12 @@ the second case it must not vote, because it may have voted before (`kactors.raf
 replicas tell the cases apart without a flag that somebody could set wrongly.
 
 Each empty disk gets a random number. A replica *founds* the group when all first members have
-answered, and each either has an empty disk or has founded the group with this very disk. So no log
-in the group is older than this disk, and no earlier disk of this host can have voted in it. One
-member that has founded the group with this disk is enough, since it has heard from all. If any
-member has a log that began without this disk, the replica *joins* instead: it asks the group for
-its ID, and the leader lets it vote once it has caught up.
+answered twice with the same empty disks. They were then all empty at one moment, which a single
+round does not show: between two of its answers, the others may found a group and lose a disk. So no
+log in the group is older than this disk, and no earlier disk of this host can have voted in it. The
+word of one member that has founded the group with this very disk is enough, too. If any member has
+a log that began without this disk, the replica *joins* instead: it asks the group for its ID, and
+the leader lets it vote once it has caught up.
 
 The group's ID is derived from the numbers of the founders' disks. So a group that is founded anew
 under the same host names never takes the messages of an earlier one for its own.
@@ -174,6 +175,7 @@ class Startup:
     async def _find_founders(self, own: Founding) -> Founding:
         """Return ``own`` with the disks that found the group; with none if it must join."""
         me = self._actor.host.name
+        seen: tuple[int, ...] = ()
         while True:
             answers = {me: own, **await self._ask_others()}
             if any(_excludes(answer, me, own.disk) for answer in answers.values()):
@@ -194,7 +196,11 @@ class Startup:
                     "did not answer"
                 )
             else:
-                return evolve(own, founders=tuple(answers[host].disk for host in self._hosts))
+                disks = tuple(answers[host].disk for host in self._hosts)
+                if disks == seen:
+                    return evolve(own, founders=disks)
+                seen = disks
+                continue
             await sleep(_PAUSE_SECONDS)
 
     async def _ask_others(self) -> Mapping[str, Founding]:

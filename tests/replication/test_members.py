@@ -1,6 +1,7 @@
 """Founding a group, changing its members, and replacing lost disks."""
 
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +23,8 @@ from kactors.replication.messages import Submit
 from kactors.replication.values import COMMAND_LIMITS, pack
 from kactors.storage.live_disk import LiveDisk
 from kactors.transport import UnixTransport
+from kactors.transport.latency import Constant
+from kactors.transport.link import LinkRule
 from tests.loops import run_on_loop
 from tests.replication.group import HOSTS, Group, Journal
 from tests.seeds import for_seeds
@@ -293,13 +296,14 @@ def test_a_replica_that_has_lost_only_its_log_joins_but_founds_no_group() -> Non
         alone.query(timeout=1)
 
 
+def _founding_of(group: Group, host: str) -> Any:
+    startup = getattr(group.replicas.get(host), "_startup", None)
+    return startup and startup.founding
+
+
 def test_a_first_member_that_missed_the_founding_needs_only_one_founder() -> None:
     group = Group()
-
-    def founding_of(host: str) -> Any:
-        startup = getattr(group.replicas.get(host), "_startup", None)
-        return startup and startup.founding
-
+    founding_of = partial(_founding_of, group)
     assert group.world.run_until(
         lambda: any(founding_of(host) and founding_of(host).founders for host in HOSTS), timeout=5
     )
@@ -309,3 +313,22 @@ def test_a_first_member_that_missed_the_founding_needs_only_one_founder() -> Non
     group.world.crash(next(host for host in HOSTS if host != late))
     group.restart(late)
     assert group.apply("second") == 1
+
+
+def test_a_late_answer_from_a_new_disk_founds_no_second_group() -> None:
+    """While b's first question is on its way to c, the others found a group and c loses it."""
+    group = Group(config=ReplicaConfig(election_seconds=0.05))
+    world = group.world
+    world.crash("b")
+    world.run_for(1.05)  # the others are about to ask again
+    world.network.rules.set("slow", "b", "c", LinkRule(latency=Constant(0.9), reorder=1.0))
+    group.restart("b")
+    assert world.run_until(lambda: _founding_of(group, "b"), timeout=1)
+    world.run_for(0.001)
+    world.network.rules.clear("slow")
+    assert group.call(group.new_client(("a",)).apply, "first", timeout=0.5) == 0
+    world.crash("a")
+    group.lose_disk("c")
+    with pytest.raises(ClusterUnavailable):
+        group.query(timeout=5)
+    assert not _founding_of(group, "c").founders

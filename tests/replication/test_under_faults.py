@@ -124,11 +124,7 @@ def test_the_check_objects_to_a_stale_read() -> None:
 
 
 def test_a_replica_that_took_its_old_place_with_a_new_disk_would_lose_a_command() -> None:
-    trusting = (
-        "if known := [answer.founders for answer in answers.values() if answer.founders]:\n"
-        "            return known[0]\n"
-        "        if any(_excludes("
-    )
+    trusting = "if False and any(_excludes("
     by_name = "founding.hosts.index(self._actor.host.name)"
     with (
         planted("startup", "Startup._find_founders", "if any(_excludes(", trusting),
