@@ -8,9 +8,11 @@ from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import WriteObject
 from tests.scheduler.making import node, pod
 from tests.scheduler.plugins.test_dynamic_resources import (
+    COUNTERS,
     DRIVER,
     SHARED,
     SIZE,
+    counted,
     device,
     first,
     offer,
@@ -240,3 +242,20 @@ def test_all_devices_are_those_that_have_the_capacity_left():
     slices = offer("a", SHARED, device("1"))
 
     assert devices_of(binding_of(claim, slices, others=[("ResourceClaim", full)])) == "1"
+
+
+def test_admin_access_takes_a_used_device_if_the_free_one_of_its_kind_is_needed():
+    claim = wish("c", request("r", adminAccess=True), request("s"))
+    others = [("ResourceClaim", taken(wish("other"), "a", "1"))]
+    slices = offer("a", device("0"), device("1"))
+
+    assert devices_of(binding_of(claim, slices, others=others)) == "10"
+
+
+@pytest.mark.parametrize(("amount", "chosen"), [(2, "0"), (3, "")])
+def test_admin_access_to_a_used_device_needs_its_counters_again(amount, chosen):
+    claim = wish("c", request(adminAccess=True))
+    others = [("ResourceClaim", taken(wish("other"), "a", "0"))]
+    slices = offer("a", counted("0", amount), **COUNTERS)
+
+    assert devices_of(binding_of(claim, slices, others=others)) == chosen

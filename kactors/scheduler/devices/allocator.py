@@ -218,12 +218,14 @@ class Allocator:
                 return True
             self._release_device(pool, allocation.pop())
             return False
-        hopeless: set[bytes] = set()
+        hopeless: set[tuple[bytes, bool]] = set()
+        admin = bool(wanted.spec.get("adminAccess"))
         for position in range(start, len(self._devices)):
             pool, device = self._devices[position]
             # What is not shared and has no counters is as good as any of its kind.
             alike = not device.consumes and device.capacity is None and not device.taints
-            kind = device.kind
+            # With admin access, a device in use is better: it leaves the free ones to others.
+            kind = device.kind, admin and self._is_used(device)
             if (alike and kind in hopeless) or not self._is_free(wanted, device, allocation):
                 continue
             if not selected(device, wanted.selectors):
@@ -251,7 +253,11 @@ class Allocator:
             return True
         if wanted.spec.get("adminAccess"):
             return all(other.device is not device for other in allocation)
-        return not (device.id in self._taken or self._inventory.in_use(device.id))
+        return not self._is_used(device)
+
+    def _is_used(self, device: Device) -> bool:
+        """Return whether this search or another claim has a device."""
+        return device.id in self._taken or self._inventory.in_use(device.id)
 
     def _take(
         self,
@@ -311,15 +317,13 @@ class Allocator:
             self._consumed[device.id][key] -= amount
 
     def _draws_on_counters(self, device: Device) -> bool:
-        """Return whether a device consumes counters, which it does once for all its users."""
-        return bool(device.consumes) and not (
-            device.id in self._taken or self._inventory.in_use(device.id)
-        )
+        """Return whether a further user consumes counters; those of a shared device do it once."""
+        return bool(device.consumes) and (device.capacity is None or not self._is_used(device))
 
     def _is_compatible(self, pool: Pool, device: Device) -> bool:
         if not pool.has_groups:
             return True
-        others = (other for other in pool.devices if not self._draws_on_counters(other))
+        others = (other for other in pool.devices if self._is_used(other))
         return is_compatible(device, others)
 
     def _count(self, pool: Pool, device: Device, sign: int) -> bool:
