@@ -29,7 +29,7 @@ from kactors.apiserver.authentication.user import LOOPBACK, User
 from kactors.apiserver.backend import Backend
 from kactors.apiserver.cache.watchers import EVERYTHING
 from kactors.apiserver.errors import UnknownPath
-from kactors.apiserver.handlers.watch import Sink
+from kactors.apiserver.handlers.watch import Sink, failure
 from kactors.apiserver.messages import ExtensionDocument, ExtensionRequest
 from kactors.apiserver.openapi_conversion import v2_to_v3
 from kactors.errors import KactorsError
@@ -124,7 +124,7 @@ class Aggregator:
 
         Raises:
             BadRequest: the client requests another protocol.
-            ServiceUnavailable: the extension server does not answer.
+            ServiceUnavailable: the extension server does not answer, or not to the end.
         """
         service = self._serving(request.group, request.version)
         if service is None:
@@ -132,16 +132,12 @@ class Aggregator:
         if request.upgrade:
             raise BadRequest("kactors passes no upgrades on to extension servers: use plain HTTP")
         headers = [header for header in request.headers if not header[0].startswith(_CLAIMED)]
-        async with AsyncExitStack() as stack:
-            client = await stack.enter_async_context(aclosing(await self._client_for(service)))
+        async with self._client_for(service) as client, AsyncExitStack() as stack:
             opened = client.open(
                 request.method, request.target, headers=headers + _identity(user), body=request.body
             )
-            try:
-                with fail_after(_ANSWER_SECONDS):
-                    answer = await stack.enter_async_context(opened)
-            except _TROUBLE as problem:
-                raise _unavailable_error(problem) from problem
+            with fail_after(_ANSWER_SECONDS):
+                answer = await stack.enter_async_context(opened)
             yield answer
 
     async def answer(self, user: User, request: ApiRequest) -> ApiResponse | None:
@@ -164,35 +160,20 @@ class Aggregator:
         """Forward a watch and its events; return False if no extension server serves it.
 
         Raises:
-            ApiError: the server does not answer, or refuses the watch.
+            ServiceUnavailable: the server does not answer.
             StreamBrokenError: the client has disconnected.
         """
-        from kactors.transport.http.messages import Response
-
         service = self._serving(request.group, request.version)
         if service is None:
             return False
-        client = await self._client_for(service)
-        try:
-            async with client.open("GET", _target(request), headers=_json_headers(user)) as answer:
-                if answer.status != 200:
-                    refusal = _object_in(Response(answer.status, await answer.read_all()))
-                    raise _error_in(refusal, answer.status)
-                if request.confirm:
-                    await out.send(WatchBatch(()))
-                rest = b""
-                while piece := await answer.read():
-                    *lines, rest = (rest + piece).split(b"\n")
-                    for line in filter(bytes.strip, lines):
-                        await out.send(WatchBatch((_parse_watch_event(line),)))
-                if rest.strip():
-                    await out.send(WatchBatch((_parse_watch_event(rest),)))
-        except ApiError:
-            raise
-        except _TROUBLE as problem:
-            raise _unavailable_error(problem) from problem
-        finally:
-            await client.aclose()
+        async with (
+            self._client_for(service) as client,
+            client.open("GET", _target(request), headers=_json_headers(user)) as answer,
+        ):
+            try:
+                await _pass_events(answer, request, out)
+            except ApiError as problem:  # the server has answered, and so is not unavailable
+                await out.send(failure(problem))
         return True
 
     async def look_after(self) -> None:
@@ -376,32 +357,24 @@ class Aggregator:
         body: bytes,
         seconds: float = _ANSWER_SECONDS,
     ) -> "Response":
-        client = await self._client_for(service)
-        try:
+        async with self._client_for(service) as client:
             return await client.request(method, target, headers=headers, body=body, timeout=seconds)
-        except _TROUBLE as problem:
-            raise _unavailable_error(problem) from problem
-        finally:
-            await client.aclose()
 
-    async def _client_for(self, service: Object) -> "HttpClient":
+    @asynccontextmanager
+    async def _client_for(self, service: Object) -> "AsyncIterator[HttpClient]":
+        """Return a client for a server; failures of its connection become `ServiceUnavailable`."""
         from kactors.apiserver.webhook_client import service_client
 
         spec = service["spec"]
         verify = not spec.get("insecureSkipTLSVerify")
         try:
-            return await service_client(
-                spec,
-                self._backend.resolve_service,
-                verify=verify,
-                certificate=self._certificate,
+            client = await service_client(
+                spec, self._backend.resolve_service, verify=verify, certificate=self._certificate
             )
+            async with aclosing(client):
+                yield client
         except _TROUBLE as problem:
-            raise _unavailable_error(problem) from problem
-
-
-def _unavailable_error(problem: Exception) -> ServiceUnavailable:
-    return ServiceUnavailable(f"error trying to reach service: {problem}")
+            raise ServiceUnavailable(f"error trying to reach service: {problem}") from problem
 
 
 def _identity(user: User) -> "list[Header]":
@@ -462,6 +435,24 @@ def _error_in(status: Object, code: int) -> ApiError:
     except ApiError:
         conformed = {"message": orjson.dumps(status).decode()}
     return from_status({"code": code, **conformed})
+
+
+async def _pass_events(answer: "Answer", request: ApiWatch, out: Sink) -> None:
+    """Send the events of a server's watch; raise the `ApiError` that refuses or ends it."""
+    from kactors.transport.http.messages import Response
+
+    if answer.status != 200:
+        refusal = _object_in(Response(answer.status, await answer.read_all()))
+        raise _error_in(refusal, answer.status)
+    if request.confirm:
+        await out.send(WatchBatch(()))
+    rest = b""
+    while piece := await answer.read():
+        *lines, rest = (rest + piece).split(b"\n")
+        for line in filter(bytes.strip, lines):
+            await out.send(WatchBatch((_parse_watch_event(line),)))
+    if rest.strip():
+        await out.send(WatchBatch((_parse_watch_event(rest),)))
 
 
 def _parse_watch_event(line: bytes) -> WatchEvent:

@@ -324,19 +324,17 @@ class Api:
     async def check_path(self, asked: CheckPath) -> ApiResponse:
         """Return 200 if a user may access a non-resource path, or else an error."""
         try:
-            await self.authorized_user(asked)
+            self.authorize(await self.user_of(asked), asked)
         except ApiError as refusal:
             return ApiResponse(refusal.code, encode(refusal.status()))
         return ApiResponse(200)
 
-    async def authorized_user(self, asked: ApiRequest | CheckPath) -> User:
-        """Return the user of a request, if it is allowed. Raises as `user_of`."""
-        user = await self.user_of(asked)
+    def authorize(self, user: User, asked: ApiRequest | CheckPath) -> None:
+        """Raise `Forbidden` unless a user may make a request."""
         if isinstance(asked, CheckPath):
             self.authorizer.check_path(user, asked.verb, asked.path)
         else:
             self.authorizer.check(attributes_of(user, asked.verb, asked))
-        return user
 
     async def user_of(self, request: ApiRequest | ApiWatch | CheckPath) -> User:
         """Return the requesting user, or the impersonated one.

@@ -11,13 +11,14 @@ import trustme
 from kactors.actors import Actor, Address
 from kactors.api.errors import ApiError
 from kactors.api.objects import Object
+from kactors.api.requests import ApiWatch
 from kactors.apiserver.aggregator import _identity, _parse_watch_event
 from kactors.apiserver.audit.auditor import AuditConfig
 from kactors.apiserver.audit.policy import read_policy
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.http.config import HttpFrontConfig
 from kactors.apiserver.http.front import HttpFront
-from kactors.runtime import current_host, sleep
+from kactors.runtime import current_host, current_time, sleep
 from kactors.transport.http.client import HttpClient
 from kactors.transport.http.messages import Request, Response
 from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits, Send
@@ -509,3 +510,92 @@ def test_a_forwarded_request_is_audited_with_the_status_of_its_answer() -> None:
         ("watch", "ResponseStarted", 418),
         ("watch", "ResponseComplete", 418),
     ]
+
+
+def test_an_impersonated_user_is_authorized_and_named_to_the_server() -> None:
+    async def story(http: Http, _api: Any) -> None:
+        assert (await http.send("GET", LEAVES, impersonate_user="eve")).status == 403
+        await http.send("GET", LEAVES, impersonate_user="eve", impersonate_group="system:masters")
+        (seen,) = [request for request in Tea.seen if request.target == LEAVES]
+        assert seen.values(b"x-remote-user") == ["eve"]
+        assert "system:masters" in seen.values(b"x-remote-group")
+        assert not [name for name, _ in seen.headers if name.startswith(b"impersonate-")]
+
+    play(story)
+
+
+def test_listeners_hear_of_a_forwarded_request_that_lacks_rights(two_replicas: Cluster) -> None:
+    """Scenarios report missing rights through them."""
+    heard = []
+    config = HttpFrontConfig(apiserver=Address("a1", "apiserver"), authority=AUTHORITY)
+    two_replicas.world.hosts["a1"].deploy(lambda: HttpFront(config), "http")
+    two_replicas.servers["a1"].audit.append(
+        lambda user, request, response: heard.append((user.name, request.resource, response.code))
+    )
+
+    async def story(_api: Any) -> None:
+        http = Http(HttpClient(network_of(current_host()), "a1", config.port))
+        await http.acting_as(User("mallory")).send("GET", LEAVES)
+
+    two_replicas.run(story)
+    assert ("mallory", "leaves", 403) in heard
+
+
+class EndlessTea(Tea):
+    """Sends a log as fast as it is taken, and answers no other request for a leaf."""
+
+    sent_bytes = 0
+    is_sending = False
+
+    async def handle(self, exchange: Exchange) -> Response | None:
+        """Answer without an end, or hang."""
+
+        async def produce(send: Send) -> None:
+            EndlessTea.sent_bytes, EndlessTea.is_sending = 0, True
+            try:
+                while True:
+                    await send(bytes(1 << 14))
+                    EndlessTea.sent_bytes += 1 << 14
+            finally:
+                EndlessTea.is_sending = False
+
+        if exchange.request.target.endswith("/log"):
+            await exchange.respond(200, (), produce)
+            return None
+        if exchange.request.target.startswith(LEAVES):
+            await sleep(1000)
+        return await super().handle(exchange)
+
+
+@pytest.mark.slow
+def test_a_stream_waits_for_its_reader_and_ends_with_it() -> None:
+    async def story(http: Http, _api: Any) -> None:
+        headers = [(b"authorization", f"Bearer {http.token}".encode())]
+        async with http.client.open("GET", f"{LEAVES}/a/log", headers=headers):
+            await sleep(5)
+            assert EndlessTea.is_sending
+            assert 0 < EndlessTea.sent_bytes < 16 << 20
+        await sleep(1)
+        assert not EndlessTea.is_sending
+
+    play(story, EndlessTea)
+
+
+def test_a_server_that_hangs_is_unavailable_after_a_minute() -> None:
+    async def story(http: Http, _api: Any) -> None:
+        headers = [(b"authorization", f"Bearer {http.token}".encode())]
+        began = current_time()
+        async with http.client.open("GET", LEAVES, headers=headers) as answer:
+            assert (answer.status, round(current_time() - began)) == (503, 60)
+
+    play(story, EndlessTea)
+
+
+def test_own_clients_get_the_events_of_a_watch(two_replicas: Cluster) -> None:
+    async def story(api: Any) -> None:
+        watch = ApiWatch("tea.example.com", "v1", "leaves", "default", {}, api.token)
+        async with api.system.ref(Address("a1", "apiserver")).open_stream(watch) as batches:
+            events = [event async for batch in batches for event in batch.events]
+        assert [(event.type, event.revision) for event in events] == [("ADDED", 7)]
+
+    two_replicas.run(story)

@@ -7,17 +7,15 @@ from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from functools import partial
 
-from kactors.actors.errors import RequestError
 from kactors.actors.stream_writer import StreamWriter
 from kactors.api.codec import encode
-from kactors.api.errors import ApiError
+from kactors.api.errors import ApiError, ServiceUnavailable
 from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.apiserver.api import Api
+from kactors.apiserver.authentication.user import ANONYMOUS
 from kactors.apiserver.filters import Handlers
 from kactors.apiserver.messages import CheckPath, ExtensionRequest
 from kactors.transport.http.client import Answer
-from kactors.transport.http.messages import MalformedMessage
-from kactors.transport.streams import StreamError
 
 
 async def forward(
@@ -28,22 +26,28 @@ async def forward(
 
     async def begin(asked: ApiRequest | CheckPath) -> ApiResponse:
         nonlocal answer
+        user = ANONYMOUS
         try:
-            user = await api.authorized_user(asked)
+            user = await api.user_of(asked)
+            api.authorize(user, asked)
             answer = await stack.enter_async_context(api.aggregator.forward(user, request))
+            headers = [(name.decode(), text.decode("latin-1")) for name, text in answer.headers]
+            head = ApiResponse(answer.status, headers=tuple(headers))
         except ApiError as refusal:
-            return ApiResponse(refusal.code, encode(refusal.status()))
-        headers = [(name.decode(), text.decode("latin-1")) for name, text in answer.headers]
-        return ApiResponse(answer.status, headers=tuple(headers))
+            head = ApiResponse(refusal.code, encode(refusal.status()))
+        if isinstance(asked, ApiRequest):
+            for listener in api.audit:
+                listener(user, asked, head)
+        return head
 
     # The filters end with the head, so that a stream does not keep a seat.
     handle: Callable[..., Awaitable[ApiResponse]] = begin
     for filter_ in handlers.filters:
         handle = partial(filter_, handle)
-    async with AsyncExitStack() as stack:
-        await out.send(await handle(request.asked))
-        try:
+    try:
+        async with AsyncExitStack() as stack:
+            await out.send(await handle(request.asked))
             while answer is not None and (piece := await answer.read()):
                 await out.send(ApiResponse(200, piece))
-        except (StreamError, MalformedMessage, RequestError):
-            await out.send(ApiResponse(502))
+    except ServiceUnavailable:
+        await out.send(ApiResponse(502))
