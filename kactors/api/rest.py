@@ -143,7 +143,9 @@ def before_update(
         )
     else:
         _raise_if_invalid(resource, new, strategy.validate_update, old)
-    if status or subresource or strategy.has_status:  # the others are still complete
+    if status and resource.structure is None:  # the other parts are those of the old object
+        _fill_built_in(resource, {"status": new.setdefault("status", {})})
+    elif subresource or strategy.has_status:  # the others are still complete
         _fill_built_in(resource, new)
     warnings = strategy.status_warnings(new) if status else strategy.update_warnings(new, old)
     return list(warnings_in(resource.minor, warnings))

@@ -6,7 +6,7 @@ anything, ``@name`` a definition, ``[T`` a list of T, ``{T`` a map to T.
 """
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from difflib import unified_diff
 from functools import cache
 from importlib.resources import files
@@ -248,7 +248,8 @@ _EMPTY: Final = {"s": "", "i": 0, "l": 0, "f": 0, "b": False, "q": "0", "x": 0}
 _MISSING: Final[tuple[Any, ...]] = (None, [], ())
 
 
-Filler = Callable[[Object], None]
+#: It takes all structs of a field at once, because calls are most of the cost.
+Filler = Callable[[Iterable[Object]], None]
 
 
 def fill_written(name: str, obj: Object, minor: int = MINOR) -> None:
@@ -261,7 +262,7 @@ def fill_written(name: str, obj: Object, minor: int = MINOR) -> None:
     Source: kubernetes staging/src/k8s.io/api/*/v1/types.go.
     """
     if (fill := _filler(name, minor)) is not None:
-        fill(obj)
+        fill((obj,))
 
 
 def _empty(kind: str) -> Any:
@@ -293,19 +294,14 @@ def _filler(name: str, minor: int) -> Filler | None:
     if not written and not parts:
         return None
 
-    def fill_in(obj: Object) -> None:
-        for key, empty in written:
-            if obj.get(key) in _MISSING:
-                obj[key] = deep_copy(empty)
-        for key, value in obj.items():
-            if key in parts and value is not None:
-                shape, fill = parts[key]
-                for item in _items(value, shape):
-                    fill(item)
+    def fill_in(objects: Iterable[Object]) -> None:
+        for obj in objects:
+            for key, empty in written:
+                if not (value := obj.get(key)) and value in _MISSING:
+                    obj[key] = deep_copy(empty) if isinstance(empty, dict) else empty
+            for key in obj if parts else ():
+                if key in parts and (value := obj[key]) is not None:
+                    shape, fill = parts[key]
+                    fill((value,) if shape == "@" else value if shape == "[" else value.values())
 
     return fill_in
-
-
-def _items(value: Any, shape: str) -> Any:
-    """Return the structs in the value of a field: itself, or its items."""
-    return (value,) if shape == "@" else value if shape == "[" else value.values()
