@@ -21,6 +21,7 @@ class Moment:
 
     now_s: float
     since_s: float = 0.0
+    records: None = None
 
 
 @attrs.frozen(repr=False)

@@ -148,6 +148,7 @@ class Calls:
     since_s: float = 0
     until_s: float | None = None
     histories: tuple = ()
+    records: None = None
 
     @property
     def traffic(self):

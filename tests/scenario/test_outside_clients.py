@@ -99,7 +99,7 @@ def test_pods_that_ran_through_a_partition_are_not_said_to_be_starting():
     cut = during(Partition, (("m1",), WORKERS), seconds=90)
     outcome = branched(balanced(faults=cut, goals=(), chaos_s=100))
     problems = "".join(outcome.timeline.availability[0].problems)
-    assert "became not ready, after the fault Partition" in problems
+    assert "cut off from masters until 91.0 s, after the fault Partition" in problems
     assert "has not reported" not in problems
     assert disturbances_of(outcome.timeline)[0].text == "Partition of m1 from n1 and n2"
 
@@ -114,7 +114,7 @@ def test_an_open_connection_needs_the_node_at_which_it_has_entered(seed):
     """The first connection enters at n1, and the seed chooses its pod."""
     scenario = balanced("Cluster", faults=down("n1"), calls=outside(keep_alive=True), goals=())
     problems = branched(scenario, seed).timeline.availability[0].problems
-    assert any("an open connection led to n1, which did not answer" in text for text in problems)
+    assert any(text.startswith("n1, ") and "host n1 was down" in text for text in problems)
 
 
 @pytest.mark.reports("load-balancer-bypassed")
@@ -127,7 +127,7 @@ def test_a_run_says_that_it_has_not_judged_the_load_balancer():
 def test_all_calls_of_one_name_are_judged(order):
     calls = (*outside(port=81, timeout_s=4), Calls("web"))[::order]
     (violation,) = branched(balanced(calls=calls)).violations
-    assert "from admin: Service web has no port 81" in violation.text
+    assert violation.explanation.blockers[0].text.startswith("Service web has no port 81")
 
 
 def test_a_port_that_answers_does_not_hide_the_outage_of_another():

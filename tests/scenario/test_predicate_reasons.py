@@ -98,7 +98,10 @@ def test_a_count_of_objects_is_compared_with_the_wanted_one(predicate, objects, 
 
 
 def test_a_workload_is_explained_by_its_own_pod_that_is_not_ready(monkeypatch):
-    monkeypatch.setattr(f"{Ready.__module__}.state_of", lambda _, one: one["metadata"]["name"])
+    def states_of(_, one):
+        return [Mock(text=one["metadata"]["name"])]
+
+    monkeypatch.setattr(f"{Ready.__module__}.states_of", states_of)
     labels = {"app": "db"}
     workload = {"metadata": {"name": "db"}, "spec": {"selector": {"matchLabels": labels}}}
     pods = [pod("other"), pod("db-0", labels=labels, ready=True), pod("db-1", labels=labels)]
@@ -124,7 +127,7 @@ SERVED, FAILED = CallOutcome.SERVED, CallOutcome.TIMED_OUT
     ("predicate", "calls", "missing"),
     [
         (Served("web", 0.5), [(1, SERVED), (2, FAILED)], ""),
-        (Served("web"), [(1, SERVED), (2, FAILED)], "the latest, from n1: it was lost"),
+        (Served("web"), [(1, SERVED), (2, FAILED)], "the latest, from n1: timed out"),
         (FasterThan("web", 1), [(1, SERVED)], ""),
         (FasterThan("web", 1), [(2, SERVED)], "web, 1 took up to 2 s; 99%"),
         (
@@ -134,8 +137,7 @@ SERVED, FAILED = CallOutcome.SERVED, CallOutcome.TIMED_OUT
         ),
     ],
 )
-def test_slow_and_lost_calls_are_counted_apart(predicate, calls, missing, monkeypatch):
-    monkeypatch.setattr(f"{Served.__module__}.call_problem", lambda *_: "it was lost")
+def test_slow_and_lost_calls_are_counted_apart(predicate, calls, missing):
     latest = [Call(5, seconds, "n1", "web", outcome) for seconds, outcome in calls]
     traffic = Mock(latest=latest, decided_s=10, target=Mock(timeout_seconds=2))
 

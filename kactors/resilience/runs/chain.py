@@ -48,9 +48,11 @@ def explain_impact(
     if calls and not outage:
         found = explain_calls(records, calls)
     else:
-        at_s = (outage[1].at_s or 0.0) - 1 if outage[1:] else records.now_s
-        workloads = workloads_of(records, pods, at_s)
-        found = Explanation.merged(Shortage(records, one, at_s).explanation() for one in workloads)
+        end_s = (outage[1].at_s or 0.0) - 1 if outage[1:] else records.now_s
+        middle_s = ((outage[0].at_s or 0.0) + end_s) / 2 if outage[1:] else end_s
+        # All losses are known at its end, but there only the start of the new pods is left to do.
+        triggers = _shortage(records, pods, end_s).triggers
+        found = Explanation(triggers, _shortage(records, pods, middle_s).blockers)
     beginning = Cause(BEGIN_S, _beginning(event, pods), "step")
 
     def in_the_table(link: Cause) -> Cause:
@@ -61,6 +63,11 @@ def explain_impact(
     losses = found.mapped(in_the_table)
     first = (Explanation.of(losses.triggers).triggers or (in_the_table(beginning),))[:_LOSSES_MAX]
     return Explanation((*first, *map(in_the_table, outage)), losses.blockers)
+
+
+def _shortage(records: Records, pods: Sequence[Object], at_s: float) -> Explanation:
+    workloads = workloads_of(records, pods, at_s)
+    return Explanation.merged(Shortage(records, one, at_s).explanation() for one in workloads)
 
 
 def _beginning(event: Event, pods: Sequence[Object]) -> str:
