@@ -13,7 +13,7 @@ import sys
 import traceback
 import warnings
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from difflib import get_close_matches
 from importlib.util import decode_source
 from pathlib import Path
@@ -35,6 +35,7 @@ from kactors.scenario.script.etcd_steps import EtcdStep
 from kactors.scenario.script.steps import Step
 from kactors.scenario.shipped import find_scenario
 from kactors.scenario.targets import Targets
+from kactors.scenario.zones import for_each_host, zones_of
 from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
 from kactors.search.user_code import Reference, users_line
 from kactors.wire.documents import MalformedDocument, decoded
@@ -184,6 +185,10 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
         warnings.simplefilter("always", UnrepeatableChart)
         loaded = _load(path, images, text)
     python = None if loaded.description is not None else (split_selector(path)[0], loaded.source)
+    if python is not None:
+        scenario = loaded.scenario
+        faults = scenario.faults if isinstance(scenario.faults, FaultPlan) else ()
+        definitions += (Definition(part, python[0], None) for part in (*faults, *scenario.script))
     places = Places(_with_forms(definitions, loaded.scenario), python)
     loaded = attrs.evolve(loaded, scenario=attrs.evolve(loaded.scenario, places=places))
     if loaded.seed is not None:
@@ -197,13 +202,20 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
 
 def _with_forms(definitions: Iterable[Definition], scenario: Scenario) -> tuple[Definition, ...]:
     """Return definitions with the forms that their faults and steps have in a run."""
-    targets = Targets(scenario)
+    targets, topology = Targets(scenario), scenario.topology
+    hosts, nodes, masters = (
+        zones_of(topology, names)
+        for names in (scenario.hosts, topology.node_names, topology.master_names)
+    )
 
     def forms_of(part: object) -> tuple[object, ...]:
-        faults = part if isinstance(part, tuple) else (part,)
-        if all(isinstance(fault, Fault) for fault in faults):
-            return targets.plan(FaultPlan(faults)).faults
-        return (targets.step(part),) if isinstance(part, Step | EtcdStep) else ()
+        if isinstance(part, Fault):
+            plan = targets.plan(FaultPlan((part,)))
+            return (*plan, *plan.of_hosts(hosts))
+        if isinstance(part, Step | EtcdStep):
+            with suppress(InvalidScenario):  # which the run reports
+                return tuple(for_each_host(targets.step(part), nodes, masters))
+        return ()
 
     return tuple(attrs.evolve(one, forms=forms_of(one.part)) for one in definitions)
 

@@ -5,12 +5,17 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import lru_cache
+from itertools import takewhile
+from operator import eq
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import attrs
+
 from kactors import classes
-from kactors.api.meta import kind_of, name_of
-from kactors.wire.documents import MalformedDocument, decoded, read_documents
+from kactors.api.meta import kind_of, name_of, namespace_of
+from kactors.api.objects import Object, field
+from kactors.wire.documents import MalformedDocument, read_documents
 
 Keys = tuple[str | int, ...]
 """The keys and indices that lead to a value."""
@@ -28,35 +33,33 @@ class Definition:
     """The place of a step, a fault or an object.
 
     Attributes:
+        line: None if it has to be found in the source of a scenario in Python.
         lines: the line of each value in its document; None if the file has to be read for them.
         keys: where it is in that document.
-        forms: the faults or steps that it stands for in a run, if its targets have short forms.
+        forms: the faults or steps that it stands for in a run, with full targets and without zones.
     """
 
     part: Any
     file: Path
-    line: int
+    line: int | None
     lines: Mapping[Keys, int] | None = None
     keys: Keys = ()
     forms: tuple[Any, ...] = ()
 
     def position(self, path: Keys = ()) -> Position:
         """Return the position of a field, or of the nearest thing around it that the file has."""
-        lines, root = self.lines, self.keys
-        if lines is None:
-            lines, root = _lines_of_manifest(self.file, self.line)
-        own = {keys[len(root) :]: line for keys, line in lines.items() if keys[: len(root)] == root}
-        if ("kind",) in own and ("metadata",) in own:
-            found = [own[path[:end]] for end in range(len(path), 0, -1) if path[:end] in own]
-        else:  # Short forms, patches and Python have a field under its name, but in another place.
-            names = [key.rpartition("/")[2] for key in reversed(path) if isinstance(key, str)]
-            found = [
-                line
-                for name in names
-                for keys, line in own.items()
-                if keys and str(keys[-1]).rpartition("/")[2] == name
-            ]
-        return Position(str(self.file), next(iter(found), self.line))
+        if self.lines is None:
+            return _in_manifest(self).position(path)
+        root = self.keys
+        own = {
+            keys[len(root) :]: line
+            for keys, line in self.lines.items()
+            if keys[: len(root)] == root
+        }
+        is_object = ("kind",) in own and ("metadata",) in own
+        prefixes = (path[:end] for end in range(len(path), 0, -1))
+        found = (own.get(keys) if is_object else _line_by_name(own, keys) for keys in prefixes)
+        return Position(str(self.file), next(filter(None, found), self.line))
 
 
 _collections: list[list[Definition]] = []
@@ -83,7 +86,6 @@ class Places:
     """The definitions of one scenario.
 
     Attributes:
-        definitions: those that were read from YAML.
         python: the file and the source of a scenario in Python.
     """
 
@@ -92,17 +94,24 @@ class Places:
 
     def find(self, part: Any) -> Definition | None:
         """Return the definition of a step, a fault or an object; None if it is not certain."""
-        alike = []
-        for definition in self.definitions:
-            forms = definition.forms or (definition.part,)
-            if part in forms:
-                return definition
-            # A zone or a role has been replaced by its hosts since.
-            if any(type(form) is type(part) and _start(form) == _start(part) for form in forms):
-                alike.append(definition)
-        if len(alike) == 1 and _start(part) is not None:
-            return alike[0]
-        return _in_python(part, *self.python) if self.python else None
+        definition = self._definition_of(part)
+        if self.python is None or (definition is not None and definition.line is not None):
+            return definition
+        if definition is not None:
+            return _in_python(definition.part, *self.python)
+        return _in_python(part, *self.python) if isinstance(part, dict) else None
+
+    def _definition_of(self, part: Any) -> Definition | None:
+        equal = [one for one in self.definitions if part in (one.part, *one.forms)]
+        if equal:
+            return next((one for one in equal if one.part is part), equal[0])
+        # A role has been replaced by its host since, or a zone that can grow.
+        alike = [
+            one
+            for one in self.definitions
+            if any(type(form) is type(part) and _start(form) == _start(part) for form in one.forms)
+        ]
+        return alike[0] if len(alike) == 1 else None
 
     def position(self, part: Any, path: Keys = ()) -> Position:
         """Return the position of a step, a fault or an object, or of a field in it."""
@@ -114,16 +123,49 @@ def _start(part: Any) -> object:
     return getattr(part, "at_s", getattr(part, "start", None))
 
 
-def _lines_of_manifest(file: Path, line: int) -> tuple[Mapping[Keys, int], Keys]:
-    """Return the lines of the document that has an object, and the keys of the object in it."""
-    with suppress(OSError, MalformedDocument):  # such as the template of a chart
-        for document in read_documents(decoded(file.read_bytes())):
-            items = (keys for keys, at in document.lines.items() if at == line and len(keys) == 2)
-            if root := next((keys for keys in items if keys[0] == "items"), ()):
-                return document.lines, root
-            if document.line == line:
-                return document.lines, ()
-    return {}, ()
+def _line_by_name(lines: Mapping[Keys, int], path: Keys) -> int | None:
+    """Return the line of the one key that ends most like a path, if one does.
+
+    Short forms, patches and Python have a field under its name, but in another place.
+    """
+    shared = {keys: _shared_end(keys, path) for keys in lines if isinstance(path[-1], str)}
+    most = max(shared.values(), default=0)
+    best = [keys for keys, count in shared.items() if count == most]
+    return lines[best[0]] if most and len(best) == 1 else None
+
+
+def _shared_end(keys: Keys, path: Keys) -> int:
+    """Return the number of equal keys at the end of two paths, ignoring annotations' prefixes."""
+    names = ([str(key).rpartition("/")[2] for key in reversed(one)] for one in (keys, path))
+    return len([*takewhile(bool, map(eq, *names))])
+
+
+def _in_manifest(definition: Definition) -> Definition:
+    """Return an object's definition with its lines; a template or a kustomization has none."""
+    obj = definition.part
+    with suppress(OSError, MalformedDocument):
+        for document in read_documents(definition.file.read_bytes(), repeated=[]):
+            if document.line != definition.line or not isinstance(document.value, dict):
+                continue
+            items = document.value.get("items")
+            members: list[tuple[Keys, Any]] = [((), document.value)]
+            if isinstance(items, list):
+                members += [(("items", index), item) for index, item in enumerate(items)]
+            for keys, written in members:
+                if _is_written_as(obj, written):
+                    line = document.lines.get(keys, document.line)
+                    return attrs.evolve(definition, line=line, lines=document.lines, keys=keys)
+    return attrs.evolve(definition, line=None, lines={})
+
+
+def _is_written_as(obj: Object, written: Any) -> bool:
+    metadata = field(written, "metadata")
+    return (
+        isinstance(metadata, dict)
+        and written.get("kind") == kind_of(obj)
+        and metadata.get("name", name_of(obj)) == name_of(obj)
+        and metadata.get("namespace") in (None, namespace_of(obj))
+    )
 
 
 def _in_python(part: Any, file: Path, source: str) -> Definition | None:
@@ -132,7 +174,9 @@ def _in_python(part: Any, file: Path, source: str) -> Definition | None:
     kind = kind_of(part) if is_object else type(part).__name__
     nodes = _nodes_by_kind(source).get(kind.lower(), [])
     if is_object:
-        nodes = [node for node in nodes if name_of(part) in _constants(node)]
+        nodes = [node for node in nodes if _first_text(node) == name_of(part)]
+    else:
+        nodes = [node for node in nodes if _first_text(node) in repr(part)]
     if nodes[1:]:
         words = set(re.findall(r"[\w.-]+", repr(part)))
         words |= {word.removesuffix(".0") for word in words}
@@ -144,11 +188,12 @@ def _in_python(part: Any, file: Path, source: str) -> Definition | None:
     if len(nodes) != 1:
         return None
     lines: dict[Keys, int] = {}
-    for inner in ast.walk(nodes[0]):
+    for number, inner in enumerate(ast.walk(nodes[0])):
         if isinstance(inner, ast.keyword) and inner.arg:
-            lines.setdefault((0, inner.arg), inner.lineno)
-        elif isinstance(inner, ast.Constant) and isinstance(inner.value, str):
-            lines.setdefault((0, inner.value), inner.lineno)
+            lines[f"#{number}", inner.arg] = inner.lineno
+        elif isinstance(inner, ast.Dict):
+            named = (key for key in inner.keys if isinstance(key, ast.Constant))
+            lines |= {(f"#{number}", str(key.value)): key.lineno for key in named}
     return Definition(part, file, nodes[0].lineno, lines)
 
 
@@ -160,12 +205,25 @@ def _nodes_by_kind(source: str) -> dict[str, list[ast.expr]]:
         match node:
             case ast.Call(ast.Name(name) | ast.Attribute(attr=name)):
                 nodes.setdefault(name.replace("_", "").lower(), []).append(node)
-            case ast.Dict(keys, values):
-                for key, value in zip(keys, values, strict=True):
-                    match key, value:
-                        case ast.Constant("kind"), ast.Constant(str(kind)):
-                            nodes.setdefault(kind.lower(), []).append(node)
+            case ast.Dict() if _entry(node, "metadata") and (kind := _text(_entry(node, "kind"))):
+                nodes.setdefault(kind.lower(), []).append(node)
     return nodes
+
+
+def _first_text(node: ast.expr) -> str:
+    """Return the first argument of a call, or the name in a dict; empty unless it is a text."""
+    if isinstance(node, ast.Call):
+        return _text(next(iter((*node.args, *(one.value for one in node.keywords))), None))
+    return _text(_entry(_entry(node, "metadata"), "name"))
+
+
+def _entry(node: ast.expr | None, name: str) -> ast.expr | None:
+    pairs = zip(node.keys, node.values, strict=True) if isinstance(node, ast.Dict) else ()
+    return next((value for key, value in pairs if _text(key) == name), None)
+
+
+def _text(node: ast.expr | None) -> str:
+    return node.value if isinstance(node, ast.Constant) and isinstance(node.value, str) else ""
 
 
 def _constants(node: ast.expr) -> list[object]:

@@ -278,7 +278,7 @@ def _row(link: Cause, depth: int = 0) -> Row:
 
 
 def _place(thing: Cause | Edit) -> str:
-    return f"{thing.file}:{thing.line}" if thing.file else ""
+    return f"{thing.file}:{thing.line}" if thing.line else thing.file or ""
 
 
 def _left_out(causes: tuple[Cause, ...]) -> Iterator[Row]:
