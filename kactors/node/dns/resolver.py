@@ -106,6 +106,8 @@ class Resolver:
                 problem = LookupFailed(f"{full} is none of the cluster's names")
             elif answer.rcode == "NOERROR":
                 problem = LookupFailed(f"{full} has no addresses")
+        if self._attempt is not None:
+            self._attempt.note(Stop.NO_NAME)
         raise problem
 
     async def _follow(self, name: str, kind: str) -> tuple[str, DnsAnswer]:

@@ -212,6 +212,19 @@ class Attempt:
         assert self.obstacle is not None, "a packet has a destination before it is stopped"
         self.obstacle = evolve(self.obstacle, stop=stop, **fields)
 
+    def note_answer(self, end: Connected) -> None:
+        """Record what the latest packet has met on the node to which it was sent."""
+        assert self.obstacle is not None, "a packet has a destination before it is answered"
+        met, meant_uid = end.obstacle, self.obstacle.pod_uid
+        reached_uid = end.pod_uid if met is None else met.pod_uid
+        if met is not None and met.is_external:  # on a further hop
+            self.obstacle = met
+        elif meant_uid and reached_uid not in {"", meant_uid}:
+            self.note(Stop.NO_POD)
+        elif met is not None:
+            uid = meant_uid or reached_uid
+            self.note(met.stop, policies=met.policies, containers=met.containers, pod_uid=uid)
+
 
 class DataPlane:
     """The network of one node, for the clients on it.
@@ -296,7 +309,7 @@ class DataPlane:
             tracked=tracked,
         )
         attempt = attempt or Attempt()
-        self._begin_hop(attempt, destination, source_ip, is_external=not local)
+        self._begin_hop(attempt, destination, source_ip, protocol, is_external=not local)
         endpoint = join_endpoint(ip, port)
         match destination.verdict:
             case Verdict.REJECT:
@@ -328,7 +341,13 @@ class DataPlane:
         return self._build_connection(destination, end)
 
     def _begin_hop(
-        self, attempt: Attempt, destination: Destination, source_ip: str, *, is_external: bool
+        self,
+        attempt: Attempt,
+        destination: Destination,
+        source_ip: str,
+        protocol: str,
+        *,
+        is_external: bool,
     ) -> None:
         """Record the destination of a packet, for which no route has been found yet."""
         client, meant = self._life.runtime.sandbox_at(source_ip), destination.endpoint
@@ -338,6 +357,7 @@ class DataPlane:
             self.node,
             ip=destination.ip,
             port=destination.port,
+            protocol=protocol,
             service=destination.service,
             is_external=is_external,
             pod_uid="" if meant is None else meant.pod_uid,
@@ -365,7 +385,7 @@ class DataPlane:
         )
         attempt.addresses = (ip,)
         destination = Destination(Verdict.DIRECT, ip, port, connection.service)
-        self._begin_hop(attempt, destination, source_ip, is_external=False)
+        self._begin_hop(attempt, destination, source_ip, "TCP", is_external=False)
         attempt.note(Stop.NO_ROUTE, pod_uid=server.pod_uid)
         end = await self._send_to(server.node, sent, attempt)
         links = self._life.runtime.networks.faulty_links
@@ -465,9 +485,5 @@ class DataPlane:
             end = Connected("refused", host, obstacle=Obstacle(Stop.RESET, self.node))
         except RequestError:
             return Connected("timed out", host)
-        if (met := end.obstacle) is not None and met.is_external:  # on a further hop
-            attempt.obstacle = met
-        elif met is not None:
-            reached = {"pod_uid": met.pod_uid} if met.pod_uid else {}
-            attempt.note(met.stop, policies=met.policies, containers=met.containers, **reached)
+        attempt.note_answer(end)
         return end

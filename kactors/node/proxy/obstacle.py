@@ -19,9 +19,12 @@ class Stop(Enum):
     RESET = "reset"
     POD_NETWORK = "pod network"
     NO_POD = "no pod"
+    """No pod had the address, or not the one for which the packet was meant."""
     NO_LISTENER = "no listener"
     HANGS = "hangs"
     DNS_NOT_SYNCED = "DNS not synced"
+    NO_NAME = "no name"
+    """A DNS server has answered, but without an address."""
 
 
 @message("node.obstacle")
@@ -31,10 +34,10 @@ class Obstacle:
     Attributes:
         node: the node from which the packet was sent.
         host: the host to which it was sent; empty if it has not left.
-        ip, port: its destination.
+        ip, port, protocol: its destination.
         service: ``namespace/name`` of the Service whose rule was applied, if there was one.
         is_external: whether it came through a load balancer, or a node port.
-        pod_uid: the pod that the packet has reached, or else the one for which it was meant.
+        pod_uid: the pod for which the packet was meant, or else the one that it has reached.
         client_uid: the pod that has sent it; empty for a node.
         policies: the NetworkPolicies that select the pod and do not allow the connection, as
             ``namespace/name``.
@@ -47,6 +50,7 @@ class Obstacle:
     host: str = ""
     ip: str = ""
     port: int = 0
+    protocol: str = "TCP"
     service: str = ""
     is_external: bool = False
     pod_uid: str = ""

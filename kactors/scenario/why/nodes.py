@@ -199,12 +199,23 @@ def overloads(records: Records, begin_s: float, end_s: float) -> list[Cause]:
 
 def lost_node(records: Records, host: str, at_s: float) -> Cause | None:
     """Return why a node itself did not work at a time: its host, its kubelet or its links."""
+    return _host_trouble(records, host, at_s, ["kubelet"])
+
+
+def out_of_touch(records: Records, host: str, at_s: float, *components: str) -> Cause | None:
+    """Return why no change could reach a host at a time, through some components."""
+    return _host_trouble(records, host, at_s, components) or control_plane_outage(
+        records, at_s, *components
+    )
+
+
+def _host_trouble(records: Records, host: str, at_s: float, actors: Sequence[str]) -> Cause | None:
     faults = records.faults_between(at_s, at_s)
     cuts = [any(fault.parts(host, [name]) for fault in faults) for name in records.masters]
     return (
         host_down(records, host, at_s, at_s)
         or (_cut_off(records, host, at_s, at_s) if _are_most(cuts) else None)
-        or actor_down(records, host, ["kubelet"], at_s, at_s)
+        or actor_down(records, host, actors, at_s, at_s)
     )
 
 

@@ -23,6 +23,7 @@ from kactors.apiserver.authentication.user import User
 from kactors.apiserver.server import ApiServer
 from kactors.faults.checks import as_call
 from kactors.faults.fault import Fault
+from kactors.faults.network import Reset
 from kactors.faults.network_fault import NetworkFault
 from kactors.faults.when import matches_address
 from kactors.node.runtime.cri import ContainerStatus
@@ -181,19 +182,28 @@ class FaultPeriod:
         """Return whether the fault loses or delays packets between a host and some others."""
         return self._has_rule(host, others, lambda rule: not rule.duplicate)
 
+    def resets(self, host: str, other: str) -> bool:
+        """Return whether the fault resets the connections between two hosts."""
+        return isinstance(self.fault, Reset) and _joins(
+            self.fault.source, self.fault.target, host, other
+        )
+
     def _has_rule(self, host: str, others: Iterable[str], fits: Callable[[LinkRule], bool]) -> bool:
         if not isinstance(self.fault, NetworkFault):
             return False
         return any(
             fits(rule)
-            and any(
-                (_host_matches(host, sources) and _host_matches(other, targets))
-                or (_host_matches(other, sources) and _host_matches(host, targets))
-                for other in others
-                if other != host
-            )
+            and any(_joins(sources, targets, host, other) for other in others if other != host)
             for sources, targets, rule in self.fault.rules
         )
+
+
+def _joins(sources: object, targets: object, host: str, other: str) -> bool:
+    """Return whether two hosts are at the two ends of a fault, in either order."""
+    return any(
+        _host_matches(source, sources) and _host_matches(target, targets)
+        for source, target in ((host, other), (other, host))
+    )
 
 
 def _host_matches(host: str, hosts: object) -> bool:
@@ -527,9 +537,8 @@ class Records:
         if definition is None:
             return Cause(period.begin_s, f"{text} began", "fault")
         written = definition.part.hosts() if isinstance(definition.part, Fault) else ()
-        if zones := [
-            name for name in written if name not in period.fault.hosts() and name[0] != "@"
-        ]:
+        hosts = period.fault.hosts()
+        if zones := [name for name in written if name not in hosts and name[0] not in "@*"]:
             text += f" for {listed(zones)}"
         return Cause(period.begin_s, f"{text} began", "fault", None, *definition.position())
 

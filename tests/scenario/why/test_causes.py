@@ -149,6 +149,16 @@ def outside(*parts, policy="Local", spec=(), keep_alive=False, during=(21, 24), 
     return lost_calls(calls, balanced, *parts, on=CLOUD, during=during, **more)
 
 
+def slow_calls(*parts):
+    """Ask why each call was slow that was served after more than half a second."""
+
+    def question(run, _):
+        (traffic,) = run.traffic.values()
+        return [text_of_call(run.records, call) for call in traffic.latest if call.seconds > 0.5]
+
+    return asked(question, Calls("db", ["n2"], period_s=0.5, timeout_s=4), *parts, on=WITH_DNS)
+
+
 def api(*parts, on=THREE_MASTERS):
     return asked(lambda run, _: [api_problem(run.records, 6, 7)], *parts, on=on, until=8)
 
@@ -1304,6 +1314,68 @@ NAMES = {
             "n3 was down, after the fault Crash('n3') began"
         ),
     ),
+    "DNS cut off from the master, and a name with a dot": (
+        lost_calls("db.default", Cut("n3", "m1", start=At(1), end=For(99)), Apply(DB, at_s=2)),
+        (
+            "the DNS servers did not know the name db.default yet: n3 was cut off from masters, "
+            "after the fault Cut('n3', 'm1') began"
+        ),
+    ),
+    "no controller gives a headless Service its pod": (
+        lost_calls(
+            "db",
+            HEADLESS,
+            StopActor("m1/kube-controller-manager", start=At(2), end=For(99)),
+            Apply((pod(),), at_s=3),
+        ),
+        (
+            "the DNS servers did not know the name db yet: kube-controller-manager on m1 was "
+            "stopped, after the fault StopActor('m1/kube-controller-manager') began"
+        ),
+    ),
+    "DNS still has a deleted pod of a headless Service": (
+        lost_calls(
+            Calls("db", ["n2"], port=8080, period_s=0.2, timeout_s=0.1),
+            database(),
+            SPARE,
+            HEADLESS,
+            Cut("n3", "m1", start=At(4), end=For(99)),
+            scale(0),
+        ),
+        (
+            "the DNS still sent calls to the deleted pod db-0: n3 was cut off from masters, after "
+            "the fault Cut('n3', 'm1') began"
+        ),
+    ),
+    "no rule for the DNS after a reboot": (
+        lost_calls(
+            "db",
+            *DB,
+            Cut("n2", "m1", start=At(3), end=For(99)),
+            Bounce("n2", start=At(4), end=For(1)),
+        ),
+        (
+            "the name db was not resolved: the proxy of n2 was behind on Service kube-dns: it had "
+            "no rule for *: n2 was cut off from masters, after the fault Cut('n2', 'm1') began"
+        ),
+    ),
+    "alias while the DNS is down": (
+        lost_calls(
+            Calls("alias", ["n2"], timeout_s=12),
+            *DB,
+            other(
+                "Service",
+                "alias",
+                spec={"type": "ExternalName", "externalName": "db.default.svc.cluster.local"},
+            ),
+            Crash("n3", start=At(5)),
+            until=24,
+        ),
+        (
+            "the name alias was not resolved: pod kube-system/coredns-* on n3 did not answer: "
+            "host n3 was down, after the fault Crash('n3') began"
+        ),
+    ),
     "alias": (
         lost_calls(
             "db",
@@ -1369,6 +1441,61 @@ CALLS = {
         ),
         "Service db has no port 81, only 80",
         "Change spec.ports of Service db: add the port that is called",
+    ),
+    "no such port at the address of a Service": (
+        lost_calls(
+            Calls("10.96.0.20", ["n2"], port=81), service("db", clusterIP="10.96.0.20"), pod()
+        ),
+        "Service db has no port 81, only 80",
+        "Change spec.ports of Service db: add the port that is called",
+    ),
+    "no port for UDP": (
+        lost_calls(Calls("db", ["n2"], protocol="UDP"), *DB),
+        "Service db has no port 80/UDP, only 80",
+        "Change spec.ports of Service db: add the port that is called",
+    ),
+    "UDP to a pod that has only TCP": (
+        lost_calls(
+            Calls("db", ["n2"], protocol="UDP"),
+            database(container={"ports": [{"containerPort": 8080}]}),
+            service("db", ports=[{"port": 80, "targetPort": 8080, "protocol": "UDP"}]),
+        ),
+        "pod db-0 on n1 does not listen on port 8080/UDP",
+        "Change spec.ports[0].targetPort of Service db: name a port of the pods",
+    ),
+    "policy deleted while the node is cut off": (
+        lost_calls(
+            "db",
+            *DB,
+            other("NetworkPolicy", "deny", "networking.k8s.io/v1", spec={"podSelector": {}}),
+            Cut("n1", "m1", start=At(4), end=For(99)),
+            delete("deny", "networkpolicies"),
+        ),
+        (
+            "the deleted NetworkPolicy deny still forbade the call: n1 was cut off from masters, "
+            "after the fault Cut('n1', 'm1') began"
+        ),
+    ),
+    "slow, as the pod's host is paused": (
+        slow_calls(*DB, Pause("n1", start=At(5), end=For(2))),
+        (
+            "pod db-0 on n1 answered after * s: host n1 was paused until 7.0 s, after the fault "
+            "Pause('n1') began"
+        ),
+    ),
+    "pod stops too early, while one master of three is down": (
+        lost_calls(
+            Calls("10.96.0.20", ["n1"], period_s=0.01),
+            stateful_set("db", 3, template=template_of("db"), podManagementPolicy="Parallel"),
+            service("db", clusterIP="10.96.0.20"),
+            Crash("m3", start=At(1)),
+            scale(2, at_s=8),
+            scale(1, at_s=8.3),
+            during=(8, 9),
+            on=THREE_MASTERS,
+        ),
+        "...still sent calls to ..., after the step Scale db to * began",
+        "Change spec.template.spec.containers[0].lifecycle.preStop of StatefulSet db: ...",
     ),
     "no such named port": (
         lost_calls("db", database(), service("db", ports=[{"port": 80, "targetPort": "http"}])),
@@ -1535,13 +1662,17 @@ CALLS = {
             Delay("n1", "n2", Constant(0.7), **NOW),
         ),
         (
-            "n1 did not answer: packets between n2 and n1 were lost or delayed, after the fault "
-            "Delay('n1', 'n2', Constant(seconds=0.7)) began"
+            "pod db-0 on n1 did not answer: packets between n2 and n1 were lost or delayed, "
+            "after the fault Delay('n1', 'n2', Constant(seconds=0.7)) began"
         ),
     ),
     "reset": (
         lost_calls(
-            "db", *DB, Delay("n1", "n2", Constant(0.4), **NOW), Reset("n1", "n2", start=At(8))
+            "db",
+            *DB,
+            Delay("n1", "n2", Constant(0.4), **NOW),
+            Reset("m1", "n1", start=At(8)),
+            Reset("n1", "n2", start=At(8)),
         ),
         "the connection to n1 was reset, after the fault Reset('n1', 'n2') began",
     ),
@@ -1644,6 +1775,7 @@ CALLS = {
         lost_calls(
             "db",
             database(),
+            Cut("n2", "m1", start=At(1), end=For(0.5)),
             StopActor("n2/kube-proxy", start=At(2), end=For(99)),
             Apply((service("db"),), at_s=3),
         ),
