@@ -58,6 +58,7 @@ _PROPAGATION_S: Final = 2.0
 _MOMENT_S: Final = 1e-6
 #: A client of the API may take this long to replace a connection that has died, and to catch up.
 _RECONNECTION_S: Final = 60.0
+_DNS: Final = ("kube-system", "kube-dns")
 _CONTROLLERS: Final = "kube-controller-manager"
 #: The components through which a change of a pod reaches the table of a node.
 _MESSENGERS: Final = ("kube-proxy", _CONTROLLERS)
@@ -122,9 +123,19 @@ class Route:
         return bool(field(self._stored, "spec", "clusterIP") == "None")
 
     @property
+    def _proxy_node(self) -> str:
+        """The node whose rules apply; a client outside has none of its own."""
+        obstacle = self._obstacle
+        return obstacle.host if obstacle.node == ADMIN_HOST and obstacle.host else obstacle.node
+
+    @property
+    def _is_in_lookup(self) -> bool:
+        return not self._attempt.addresses and self._attempt.destination is not None
+
+    @property
     def _router(self) -> str:
         """The component that chooses a pod of the Service."""
-        return "the DNS" if self._is_headless else f"the proxy of {self._obstacle.node}"
+        return "the DNS" if self._is_headless else f"the proxy of {self._proxy_node}"
 
     def _by_service(self, cause: Cause, path: Keys, advice: str) -> Cause:
         return by_field(self._records, cause, self._stored, ("spec", *path), self._at_s, advice)
@@ -152,7 +163,7 @@ class Route:
                     f"pod {pod} on {call.node} answered after {call.seconds:.2g} s", slow
                 )
         cause = self._obstacle_cause()
-        if not self._attempt.addresses and self._attempt.destination is not None:
+        if self._is_in_lookup:
             return self._link(f"the name {call.name} was not resolved", cause)
         return cause
 
@@ -168,7 +179,11 @@ class Route:
             for key, one in services
             if obstacle.ip in field(one, "spec", "clusterIPs", default=())
         )
-        service = (namespace, name) if name else next(owners, self.service)
+        service = (
+            (namespace, name)
+            if name
+            else next(owners, _DNS if self._is_in_lookup else self.service)
+        )
         if service != self.service:
             self.service, self._named_pod = service, ""
 
@@ -369,7 +384,7 @@ class Route:
         """Return what has kept the changes of pods since a time from the `_router`."""
         if self._is_headless:
             return self._lag_of(self._attempt.dns_host, since_s, [_CONTROLLERS])
-        return self._lag_of(self._obstacle.node, since_s, _MESSENGERS)
+        return self._lag_of(self._proxy_node, since_s, _MESSENGERS)
 
     def _lag_of(self, host: str, since_s: float, messengers: Sequence[str]) -> Cause | None:
         """Return what has kept the changes since a time from a host, if anything has.
@@ -564,7 +579,9 @@ class Route:
             )
 
         cause = (
-            host_down(records, self._node, *self._span)
+            # A brief trouble in the middle of the call is not why its first packet was lost.
+            way_trouble(records, node, host, self.begin_s, self.begin_s)
+            or host_down(records, self._node, *self._span)
             or way_trouble(records, node, host, *self._span)
             or effect_of(records, self._span, is_stopped, f"the network of {host} was stopped")
             or self._delay(self._obstacle.pod_uid, host)
@@ -584,8 +601,12 @@ class Route:
         """Return the fault that has lost or delayed packets on a hop of the call, if one has."""
         records, obstacle, span = self._records, self._obstacle, self._span
         client, dns_host = LinkEnd(obstacle.node, obstacle.client_uid), self._attempt.dns_host
+
+        def is_server(end: LinkEnd) -> bool:  # which is on another host if the call was forwarded
+            return end.pod_uid == pod_uid and (bool(pod_uid) or end.host == host)
+
         return (
-            pod_network_trouble(records, client, lambda end: end == (host, pod_uid), *span)
+            pod_network_trouble(records, client, is_server, *span)
             or slow_link(records, obstacle.node, [host], *span)
             or slow_link(records, self._node, filter(None, (obstacle.node, dns_host)), *span)
             or pod_network_trouble(records, client, lambda end: end.host == dns_host, *span)

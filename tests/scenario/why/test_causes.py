@@ -257,6 +257,13 @@ def recorded(outcome, attempt, *parts, **fields):
     return asked(lambda run, _: [text_of_call(run.records, call)], *parts, until=1)
 
 
+def at_unknown_address(run, _):
+    obstacle = Obstacle(Stop.NO_POD, "n2", "n1", "10.250.0.1", 8080)
+    began_s = 1 - run.records.seconds(0)
+    call = Call(began_s, 1, "n2", "db", CallOutcome.TIMED_OUT, attempt=Attempt(obstacle=obstacle))
+    return [text_of_call(run.records, call)]
+
+
 DB = (database(), service("db"))
 HEADLESS = service("db", clusterIP="None")
 NEVER_READY = {"behaviour": {"ready-seconds": "never"}, "container": probe("readiness")}
@@ -1307,6 +1314,10 @@ NAMES = {
             "the fault Cut('n3', 'm1') began"
         ),
     ),
+    "no DNS": (
+        lost_calls("db", *DB, on=PLAIN),
+        "the name db was not resolved: there is no Service kube-dns in namespace kube-system",
+    ),
     "DNS down": (
         lost_calls("db", *DB, Crash("n3", start=At(5))),
         (
@@ -1633,6 +1644,30 @@ CALLS = {
             "Cut('n1', 'n2') began"
         ),
     ),
+    "cut, and a brief pause during the call": (
+        lost_calls("db", *DB, Cut("n1", "n2", **NOW), Pause("n1", start=At(9.1), end=For(0.1))),
+        (
+            "pod db-0 on n1 did not answer: the link between n2 and n1 was cut, after the fault "
+            "Cut('n1', 'n2') began"
+        ),
+    ),
+    "address reused after a reboot": (
+        lost_calls(
+            Calls("db", ["n2"], period_s=0.2),
+            *DB,
+            SPARE,
+            Cut("n2", "m1", start=At(3), end=For(99)),
+            scale(0, at_s=4),
+            Bounce("n1", start=At(6), end=For(1)),
+            Apply((pod("web"),), at_s=8),
+            during=(14, 16),
+        ),
+        (
+            "pod web on n1 answered, which is not behind Service db: the proxy of n2 still sent "
+            "calls to the deleted pod db-0: n2 was cut off from masters, after the fault "
+            "Cut('n2', 'm1') began"
+        ),
+    ),
     "all packets lost": (
         lost_calls("db", *DB, Loss("n1", "n2", 1.0, **NOW)),
         (
@@ -1758,6 +1793,10 @@ CALLS = {
             "behind it"
         ),
     ),
+    "address of no pod behind a headless Service": (
+        asked(at_unknown_address, HEADLESS, until=2),
+        "the DNS was behind on Service db: no pod had the address 10.250.0.1",
+    ),
     "page not served": (
         recorded(
             CallOutcome.FAILED, Attempt(problem="statuscode: 500"), pod="default/db", node="n1"
@@ -1800,6 +1839,20 @@ CALLS = {
     ),
 }
 BALANCED = {
+    "fault of a pod behind another node": (
+        outside(database(), PodLoss("default/db-0", 1.0, **LATE), policy="Cluster"),
+        (
+            "pod db-0 was not reached: packets were lost or delayed in a pod's network, after "
+            "the fault PodLoss('default/db-0', 1.0) began"
+        ),
+    ),
+    "no rule after a reboot": (
+        outside(database(), Bounce("n2", start=At(20), end=For(1)), policy="Cluster"),
+        (
+            "the proxy of n2 was behind on Service db: it had no rule for *: host n2 was down "
+            "until 21.0 s, after the fault Bounce('n2') began"
+        ),
+    ),
     "no load balancer yet": (
         outside(
             database(),
