@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import sys
 import time  # noqa: TID251 - how long a command takes, which no run sees
 from collections.abc import Iterator
 from contextlib import contextmanager
 from shutil import get_terminal_size
+from threading import Event, Lock, Thread  # noqa: TID251 - the display, outside of all runs
 from time import perf_counter  # noqa: TID251 - real time, which no run sees
 from typing import TYPE_CHECKING, Final, Self
 
@@ -24,6 +26,11 @@ if TYPE_CHECKING:
 #: Seconds before the first line in a log, and the longest time between two.
 _FIRST_S: Final = 5.0
 _LONGEST_S: Final = 60.0
+#: Held while a bar is drawn. A fork waits for it, or it could inherit a locked standard error.
+_DRAWING: Final = Lock()
+os.register_at_fork(
+    before=_DRAWING.acquire, after_in_parent=_DRAWING.release, after_in_child=_DRAWING.release
+)
 
 
 @classes.define
@@ -90,8 +97,22 @@ def progress(label: str, total: int | None = None) -> Iterator[Progress]:
     if not bar.console.is_terminal:
         yield Progress(label, total)
         return
+    ended = Event()
+    painter = Thread(target=_redraw, args=(bar, ended), daemon=True)
     with bar:
-        yield Progress(label, total, bar=bar, task=bar.add_task(label, total=total))
+        task = bar.add_task(label, total=total)
+        painter.start()
+        try:
+            yield Progress(label, total, bar=bar, task=task)
+        finally:
+            ended.set()
+            painter.join()
+
+
+def _redraw(bar: Bar, ended: Event) -> None:
+    while not ended.wait(_UPDATE_S):
+        with _DRAWING:
+            bar.refresh()
 
 
 def counting_progress() -> Bar:
@@ -107,6 +128,7 @@ def counting_progress() -> Bar:
         TimeElapsedColumn(),
         console=Console(stderr=True),
         transient=True,
+        auto_refresh=False,
     )
 
 
@@ -134,8 +156,7 @@ _UPDATE_S, _LINE_S = 0.2, 30.0
 class StatusLine:
     """A line that is updated in place on a terminal, and printed at intervals in a log.
 
-    Unlike progress bars it needs no thread, so the process can be forked meanwhile. A context
-    manager: the line is removed at its end.
+    Unlike progress bars it needs no thread. A context manager: the line is removed at its end.
     """
 
     def __init__(self) -> None:

@@ -264,6 +264,9 @@ class Runner(Limits):
             preload = [name for name in preload if name.startswith("kactors.")]
         runs = _Runs(groups, add, at_once, journal, results, self)
         total = total if self.until == inf else None
+        # A journal must see all that its runs read, and a thread may hold a lock during a fork.
+        # That of the progress bar does not, and starts only later.
+        forks = self.forks or (self.may_fork and journal is None and active_count() == 1)
 
         def locate(job: int, place: Callable[[], str]) -> None:
             self._locate(runs.name_of(job), place)
@@ -276,9 +279,7 @@ class Runner(Limits):
                     self.searching(),
                     self.display.progress(activity, total) as advance,
                     closing(
-                        run_series(
-                            function, runs.series(), self.jobs, preload, locate, self._forks()
-                        )
+                        run_series(function, runs.series(), self.jobs, preload, locate, forks)
                     ) as outcomes,
                 ):
                     for done in outcomes:
@@ -296,10 +297,6 @@ class Runner(Limits):
         finally:
             runs.add_rest()
             self.lost += runs.lost.values()
-
-    def _forks(self) -> bool:
-        # A journal must see all that its runs read, and a thread may hold a lock during a fork.
-        return self.forks or (self.may_fork and self.resume is None and active_count() == 1)
 
     def _must_end(self) -> bool:
         return self.interrupted or self.out_of_time

@@ -1,9 +1,14 @@
 """Progress of long commands."""
 
+import os
+from threading import Event, current_thread, main_thread
+
 import pytest
+from rich.progress import Progress as Bar
 
 from kactors.cli import progress as module
 from kactors.cli.progress import progress
+from kactors.forks.forked_process import Copy
 
 
 class Clock:
@@ -52,3 +57,23 @@ def test_a_terminal_shows_a_bar(
         shown.advance(10, note="2 failures")
 
     assert "running schedules (2 failures)" in capsys.readouterr().err
+
+
+def test_a_bar_is_not_drawn_during_a_fork(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A copy that was made in the middle of a write could never print."""
+    drawing, forking = Event(), Event()
+    order: list[str] = []
+
+    def refresh(_bar: Bar) -> None:
+        if current_thread() is not main_thread() and not drawing.is_set():
+            drawing.set()
+            forking.wait()
+            order.append("drawn")
+
+    monkeypatch.setenv("FORCE_COLOR", "1")
+    monkeypatch.setattr(module, "_UPDATE_S", 0.001)
+    monkeypatch.setattr(Bar, "refresh", refresh)
+    with progress("running schedules", 20):
+        drawing.wait()
+        os.register_at_fork(before=forking.set)  # which is called before the earlier ones
+        assert Copy(lambda: order).result() == ["drawn"]
