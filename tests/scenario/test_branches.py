@@ -121,7 +121,7 @@ def test_runs_of_a_file_are_what_they_are_one_by_one(tmp_path: Path) -> None:
                                         'Always("all run", Running("web", 2))')
                     .replace("Eventually, ", "Always, Running, "))  # fmt: skip
     first, second = run_file(str(path), (0, 1))
-    (alone,) = run_file(str(path), (1,))
+    (alone,) = run_file(str(path), (1,), in_worker=True)  # and so without a copy
 
     assert isinstance(first, Run)
     assert isinstance(second, Run)

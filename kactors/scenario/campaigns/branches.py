@@ -21,6 +21,7 @@ import attrs
 from kactors.faults.plan import FaultPlan
 from kactors.forks.forked_process import Death, in_copy
 from kactors.forks.waiting_copy import CopyServer, WaitingCopy, leave_copy
+from kactors.preloading import preload
 from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.assertions.predicates import Pending, leaves_of
 from kactors.scenario.build import build_id
@@ -64,6 +65,7 @@ class Branches:
 
     Attributes:
         places: where copies wait, the oldest first.
+        is_last: whether this process ends after the next run, which then needs no copy of it.
     """
 
     def __init__(self, options: Options | None = None, copies_max: int = 0) -> None:
@@ -73,6 +75,7 @@ class Branches:
         self._copies_max = copies_max
         self._server: CopyServer | None = None
         self.places: list[BranchPoint] = []
+        self.is_last = False
 
     def __enter__(self) -> Self:
         return self
@@ -121,9 +124,9 @@ class Branches:
             )
             outcome: T | Death = latest.copy.call(changes)
         else:
-            outcome = in_copy(
-                partial(self._go_on, environment, scenario, seed, keep, moments, shared=shared)
-            )
+            go_on = partial(self._go_on, environment, scenario, seed, keep, moments, shared=shared)
+            preload()
+            outcome = go_on() if self.is_last else in_copy(go_on)
         self._accept(scenario, seed)
         return outcome
 
@@ -181,7 +184,7 @@ class Branches:
         *,
         shared: bool,
     ) -> T:
-        """Run a scenario in a fork of the process that has started the cluster."""
+        """Run a scenario in the process that has started the cluster, or in a fork of it."""
         leaver = None
         if self._server is not None:
             self._server.forget()

@@ -63,6 +63,7 @@ def run_file(
     detail: str | None = None,
     lean: bool | None = None,
     faults: tuple[str, ...] = (),
+    in_worker: bool = False,
 ) -> "Iterator[Run | Death]":
     """Run a scenario file with several seeds, each in a copy of this process.
 
@@ -78,6 +79,7 @@ def run_file(
         detail, lean: replace those of the scenario's topology. At ``fast``, some seeds are exact;
             see `kactors.scenario.detail.is_exact_seed`.
         faults: the names of random faults that replace those of the scenario.
+        in_worker: whether this process ends afterwards, so that the last seed needs no copy.
 
     Raises:
         BrokenFile: it cannot be run.
@@ -97,6 +99,7 @@ def run_file(
         for seed in seeds:
             keep = partial(_run_with_page, loaded, drawn, faults)
             scenario = for_hunt(chosen, seed)
+            branches.is_last = in_worker and seed == seeds[-1] and not futures
             with closing(run_with_futures(branches, scenario, seed, keep, futures)) as runs:
                 run = _combine_results(runs, acceptance)
             if isinstance(run, Run):
@@ -105,9 +108,9 @@ def run_file(
 
 
 def run_group(path: str, *arguments: Any, **settings: Any) -> "Iterator[Run | Death]":
-    """Call `run_file`; an argument before the seeds replaces the scenario's name in the results."""
+    """Call `run_file` in a worker; an argument before the seeds replaces the scenario's name."""
     *label, seeds = arguments
-    for run in run_file(path, seeds, **settings):
+    for run in run_file(path, seeds, in_worker=True, **settings):
         yield attrs.evolve(run, scenario=label[0]) if label and isinstance(run, Run) else run
 
 
