@@ -140,8 +140,11 @@ def _template_of(
     Args:
         pod: the defaults of the pod's fields.
     """
-    of_container, of_pod = _take_fields(spec, "Container"), _take_fields(spec, "PodSpec")
+    of_container = _take_fields(spec, "core.v1.Container")
+    of_pod = _take_fields(spec, "core.v1.PodSpec")
     labels, annotations = spec.pop("labels", None), spec.pop("annotations", None)
+    if not all(isinstance(one or {}, Mapping) for one in (labels, annotations)):
+        raise ValueError(f"give the labels and annotations of {name} as mappings, as {{tier: web}}")
     if "template" in spec:
         if image or behaviour or container or of_container or of_pod or labels or annotations:
             text = f"the fields of the pods and containers of {name} are ignored"
@@ -152,13 +155,16 @@ def _template_of(
         of_pod["restartPolicy"] = of_container.pop("restartPolicy")
     if isinstance(security := of_container.get("securityContext"), Mapping):
         of_container["securityContext"] = security = dict(security)
-        of_pod["securityContext"] = _take_fields(security, "PodSecurityContext")
+        of_pod["securityContext"] = _take_fields(security, "core.v1.PodSecurityContext")
     if isinstance(env := of_container.get("env"), Mapping):
         of_container["env"] = [
             {"name": key, "value": value if isinstance(value, str) else json.dumps(value)}
             for key, value in env.items()
         ]
     container = of_container | (container or {})
+    if "containers" in of_pod and (image or any(container.values())):
+        text = f"the fields of the container of {name} are ignored: set them in its containers"
+        warnings.warn(text, UserWarning, stacklevel=3)
     template = pod_template(
         name,
         image,
@@ -173,7 +179,7 @@ def _template_of(
 
 def _take_fields(spec: Object, kind: str) -> Object:
     """Remove and return the fields of a kind; they may be spelled as in Python."""
-    known = {name.lower(): name for name in definition(f"core.v1.{kind}").fields}
+    known = {name.lower(): name for name in definition(kind).fields}
     names = {key: known.get(key.replace("_", "").lower()) for key in spec}
     return {name: spec.pop(key) for key, name in names.items() if name}
 
@@ -239,7 +245,9 @@ def job(name: str, completions: int, *, parallelism: int = 5, seconds: float = 5
     behaviour = {} if "template" in spec else {"run-seconds": f"{seconds:.15g}"}
     behaviour |= spec.pop("behaviour", {})
     # Pods have a deadline, too, but that of the Job is meant.
-    own = {key: spec.pop(key) for key in ("activeDeadlineSeconds",) if key in spec}
+    own = _take_fields(spec, "batch.v1.JobSpec")
+    if "template" in own:
+        spec["template"] = own.pop("template")
     container = spec.pop("container", None)
     template = _template_of(name, "", behaviour, container, spec, restartPolicy="Never")
     defaults = {"completions": completions, "parallelism": parallelism, "template": template}

@@ -82,8 +82,19 @@ def test_a_short_form_takes_the_fields_of_its_pods_and_their_container(kind):
     assert read_scenario(Path("a.yaml"), scenarios_to_yaml(scenario)).scenario == scenario
 
 
-def test_the_deadline_of_a_job_is_not_that_of_its_pods():
-    spec = job("import", 1, activeDeadlineSeconds=5, restartPolicy="OnFailure")["spec"]
+@pytest.mark.parametrize("deadline", ["activeDeadlineSeconds", "active_deadline_seconds"])
+def test_the_deadline_of_a_job_is_not_that_of_its_pods(deadline):
+    spec = job("import", 1, restartPolicy="OnFailure", **{deadline: 5})["spec"]
     assert spec["activeDeadlineSeconds"] == 5
     assert spec["template"]["spec"]["restartPolicy"] == "OnFailure"
     assert "activeDeadlineSeconds" not in spec["template"]["spec"]
+
+
+def test_fields_of_the_container_beside_a_list_of_containers_are_reported():
+    with pytest.warns(UserWarning, match="set them in its containers"):
+        deployment("web", containers=[{"name": "a", "image": "a:1"}], env={"MODE": "a"})
+
+
+def test_labels_must_be_a_mapping():
+    with pytest.raises(ValueError, match="labels and annotations of web as mappings"):
+        deployment("web", labels="front")
