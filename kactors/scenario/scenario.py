@@ -221,8 +221,7 @@ class Scenario:
 
     def __attrs_post_init__(self) -> None:
         self._check_kinds()
-        applied = (obj for step in self.script if isinstance(step, Apply) for obj in step.manifests)
-        objects = [*self.workload, *self.setup, *applied]
+        objects = self.objects
         check_sizes(self, objects)
         check_behaviours(objects, self.script)
         self._check_names()
@@ -249,6 +248,12 @@ class Scenario:
         """The hosts that faults can affect."""
         own = (*controller_hosts(self.controllers), *(program.name for program in self.programs))
         return (*self.topology.master_names, *self.topology.node_names, *own)
+
+    @property
+    def objects(self) -> list[Object]:
+        """The objects of the workload, of the setup, and of the steps that apply some."""
+        applied = (obj for step in self.script if isinstance(step, Apply) for obj in step.manifests)
+        return [*self.workload, *self.setup, *applied]
 
     @property
     def image_paths(self) -> tuple[str, ...]:

@@ -42,6 +42,8 @@ COMPONENTS: Final = {"controllers": CONTROLLER_MANAGER} | {
     for name in (actor, actor.removeprefix("kube-"))
 }
 _WORKLOADS: Final = ("deployment", "statefulset", "daemonset", "job")
+#: A workload as ``NAME``, ``KIND/NAME``, ``NAMESPACE/NAME`` or ``NAMESPACE/KIND/NAME``.
+_WORKLOAD: Final = re.compile(rf"(?:([\w-]+)/)??(?:({'|'.join(_WORKLOADS)})/)?([\w.-]+)")
 #: Labels that are not preceded by a namespace, which has no dot.
 _LABELS: Final = re.compile(r"[^/?]*[=!(.]")
 
@@ -53,16 +55,18 @@ class Targets:
         self._topology, self._hosts = scenario.topology, scenario.hosts
         self._places = {*self._hosts, *self._topology.zones, ADMIN_HOST}
         self._masters = {*LEADERS, *self._topology.master_names}
-        #: The namespace and kind of each workload, by ``NAME`` and by ``NAMESPACE/NAME``.
-        self._workloads: dict[str, tuple[str, str]] = {}
+        self._controllers = {controller.name for controller in scenario.controllers}
+        #: The kind of each workload and of each pod without one, by its namespace and name.
+        self._kinds: dict[tuple[str, str], str] = {}
         self._namespaces = {"default"}
-        for obj in (*scenario.workload, *scenario.setup):
+        for obj in scenario.objects:
             kind, name = str(obj.get("kind")).lower(), str(field(obj, "metadata", "name"))
             namespace = str(field(obj, "metadata", "namespace") or "default")
             self._namespaces.add(name if kind == "namespace" else namespace)
-            if kind in _WORKLOADS:
-                self._workloads.setdefault(name, (namespace, kind))
-                self._workloads[f"{namespace}/{name}"] = namespace, kind
+            if kind == "pod":
+                self._kinds[namespace, name] = kind
+            elif kind in _WORKLOADS:
+                self._kinds.setdefault((namespace, name), kind)
 
     def plan(self, plan: FaultPlan) -> FaultPlan:
         """Return a plan with full pod queries, and with the addresses of components."""
@@ -82,20 +86,22 @@ class Targets:
             name = str(getattr(step, "name", ""))
             if name.startswith(SYMBOL) and step.host_field != "name":
                 raise _misplaced(name, "no object: give its name, or use the fault DeletePods")
-            if isinstance(
-                several := getattr(step, "node", getattr(step, "host", "")), list | tuple
-            ):
-                raise _misplaced(str(several), "a list: give a step for each, or a zone")
+            hosts = getattr(step, step.host_field, "")
+            if step.host_field != "nodes" and not isinstance(hosts, str):
+                raise _misplaced(str(hosts), "a list: give a step for each, or a zone")
             return step.with_hosts(partial(self._host_of_step, step))
         except InvalidScenario as problem:
             raise InvalidScenario(f"{step_text(step)} {problem}", literal=problem.literal) from None
 
     def check_goal(self, goal: Any) -> None:
         """Refuse roles and queries, which no condition takes."""
-        for part, attribute in product(parts_of(goal.predicate), ("name", "prefix")):
-            if re.search("^@|=", name := str(getattr(part, attribute, ""))):
+        for part in parts_of(goal.predicate):
+            name = str(getattr(part, "prefix", getattr(part, "name", "")))
+            # The fields of a user's own condition may mean anything.
+            if type(part).__module__.startswith("kactors.") and re.search("^@|=", name):
                 remedy = "a selector: give a name, or for pods a workload, such as 'deployment/web'"
-                raise InvalidScenario(f"{goal!r} {_misplaced(name, remedy)}", literal=name)
+                problem = _misplaced(name, remedy)
+                raise InvalidScenario(f"the goal {goal.name!r} {problem}", literal=name)
 
     def _host_of_step(self, step: AnyStep, name: str) -> str:
         if isinstance(step, EtcdStep):
@@ -134,6 +140,8 @@ class Targets:
         """Yield faults of messages, because a rule of a link would strike the whole hosts."""
         from kactors.faults.message import Drop, Hold
 
+        if ADMIN_HOST in fault.hosts():
+            raise _misplaced(ADMIN_HOST, "outside of the cluster: cut it off from whole hosts")
         if fault.kind == "Isolate":
             direction = fault.direction.value
             ends = ("*", fault.host) if direction == "in" else (fault.host, "*")
@@ -142,7 +150,8 @@ class Targets:
             ends, is_one_way = (fault.source, fault.target), fault.one_way
         pattern = partial(self._pattern, whole=True)
         pairs = list(product(*(map(pattern, name_tuple(end)) for end in ends)))
-        pairs += [] if is_one_way else [(target, source) for source, target in pairs]
+        if not is_one_way:
+            pairs += [(target, source) for source, target in pairs]
         kind = Hold if fault.kind == "Clog" else Drop
         for source, target in dict.fromkeys(pairs):
             messages = Messages(source=source, target=target)
@@ -182,15 +191,9 @@ class Targets:
         if text in COMPONENTS:
             return "*", COMPONENTS[text]
         if text.startswith(POD):
-            query, _, actor = text.rpartition("/")
-            if actor not in _ON_NODES or query.removeprefix(POD) in self._namespaces:
-                query, actor = text, ""
-            query, sign, number = query.partition("#")
-            if sign and not number.isdecimal():
-                raise _misplaced(text, "without a number after '#': count the nodes from '#0'")
-            return f"{POD}{self._query(query)}{sign}{number}", actor
+            return self._node_of_pod(text)
         host, _, actor = text.partition("/")
-        is_of_pods = "=" in text or text in self._workloads or host in {*_WORKLOADS, "default"}
+        is_of_pods = "=" in text or host == "default" or self._workload_query(text, "default")
         if is_of_pods and host not in self._places:
             remedy = f"write '{POD}{text}' for the node of one, or use a fault such as PodPartition"
             raise _misplaced(text, f"a selector of pods: {remedy}")
@@ -199,27 +202,57 @@ class Targets:
             near = get_close_matches(host, LEADERS, n=1) or (*LEADERS, f"{POD}NAMESPACE/LABELS")
             remedy = f"and no host has that role: did you mean {' or '.join(map(repr, near))}?"
             raise InvalidScenario(f"is aimed at {host!r}, {remedy}", literal=text)
-        # A controller of the user has the name of its host, which may be that of a component.
-        return host, actor if actor == host else COMPONENTS.get(actor, actor)
+        # The user's own actors may have the short name of a component.
+        is_users = actor == host or actor in self._controllers
+        return host, actor if is_users else COMPONENTS.get(actor, actor)
+
+    def _node_of_pod(self, text: str) -> tuple[str, str]:
+        """Return the role in ``@pod:QUERY#NUMBER/ACTOR`` with a full query, and the actor."""
+        query, _, actor = text.removeprefix(POD).rpartition("/")
+        # The last word may as well name a pod or a workload, as in ``daemonset/kube-proxy``.
+        last_word = re.split("[/=,]", query)[-1]
+        if actor not in _ON_NODES or query in self._namespaces or last_word in _WORKLOADS:
+            query, actor = text.removeprefix(POD), ""
+        query, sign, number = query.partition("#")
+        if sign and not number.isdecimal():
+            raise _misplaced(text, "without a number after '#': count the nodes from '#0'")
+        return f"{POD}{self._query(query)}{sign}{number}", actor
+
+    def _workload_query(self, text: str, usual_namespace: str) -> str:
+        """Return the query for the pods of a workload; empty if the text names something else."""
+        parts = _WORKLOAD.fullmatch(text)
+        if parts is None:
+            return ""
+        namespace, kind, name = parts.groups()
+        # A namespace may have the name of a workload, or of a kind, and then it is meant.
+        if not namespace and (kind or name) in self._namespaces:
+            return ""
+        if not (namespace or kind or (usual_namespace, name) in self._kinds):
+            namespace = next((key[0] for key in self._kinds if key[1] == name), "")
+        namespace = namespace or usual_namespace
+        kind = kind or self._kinds.get((namespace, name))
+        return f"{namespace}/?owners={kind}/{name}" if kind in _WORKLOADS else ""
+
+    def _is_place_or_component(self, text: str) -> bool:
+        """Return whether a text that should select pods names a role, a host or a component."""
+        host, slash, actor = text.partition("/")
+        if host in self._namespaces:
+            return False
+        if text.startswith(SYMBOL) or text in COMPONENTS:
+            return True
+        return host in self._places and (not slash or actor in COMPONENTS)
 
     def _query(self, text: str, namespace: str = "default") -> str:
         """Return a pod query with its namespace; it may be given as labels alone, or a workload."""
         query = text.removeprefix(POD).replace(SLASH, "/")
-        pods, sign, conditions = query.partition("?")
-        first, kind, name = ["", "", *pods.split("/")][-3:]
-        # A namespace may have the name of a workload, or of a kind, and then it is meant.
-        is_named = pods in self._workloads and pods not in self._namespaces
-        head, _, rest = pods.partition("/")
-        is_of_hosts = pods in COMPONENTS or (head in self._places and rest in {"", *COMPONENTS})
+        pods, _, conditions = query.partition("?")
         if _LABELS.match(pods):
             query = f"{namespace}/{query}"
-        elif is_named or (kind in _WORKLOADS and kind not in self._namespaces):
-            namespace, kind = self._workloads.get(pods) or (first or namespace, kind)
-            query = f"{namespace}/?owners={kind}/{name}{'&' if sign else ''}{conditions}"
-        elif pods.startswith(SYMBOL) or (is_of_hosts and head not in self._namespaces):
-            raise _misplaced(
-                text, "no selector of pods: give labels, a workload, or 'NAMESPACE/?nodes=NODE'"
-            )
+        elif of_workload := self._workload_query(pods, namespace):
+            query = f"{of_workload}&{conditions}" if conditions else of_workload
+        elif self._is_place_or_component(pods):
+            remedy = "give labels, a workload, 'NAMESPACE/' or 'NAMESPACE/?nodes=NODE'"
+            raise _misplaced(text, f"no selector of pods: {remedy}")
         try:
             PodQuery.parse(query)
         except MalformedSelector as problem:

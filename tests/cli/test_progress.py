@@ -1,7 +1,7 @@
 """Progress of long commands."""
 
 import os
-from threading import Event, current_thread, main_thread
+from threading import Event, current_thread, main_thread  # noqa: TID251 - that of the bar
 
 import pytest
 from rich.progress import Progress as Bar

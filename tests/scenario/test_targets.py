@@ -4,10 +4,12 @@ import inspect
 import json
 from pathlib import Path
 
+import attrs
 import pytest
 
 import kactors.scenario as names
-from kactors.scenario import FAULTS, Drain, Predicate, reference
+from kactors.client import Controller
+from kactors.scenario import FAULTS, Apply, Drain, FaultPlan, Predicate, deployment, reference
 from kactors.scenario.errors import BrokenFile, InvalidScenario
 from kactors.scenario.script.steps import ScriptStep
 from kactors.scenario.yaml_format.files import read_scenario, scenarios_to_yaml
@@ -209,6 +211,11 @@ def test_a_selector_is_understood_or_refused_with_a_remedy(name, field, results)
         ("deletePods: app.kubernetes.io/name=web", ["'default/app.kubernetes.io/name=web'"]),
         ("deletePods: shop/statefulset/db", ["'shop/?owners=statefulset/db'"]),
         ("deletePods: shop", ["'shop'"]),
+        ("deletePods: job/app=web", ["'job/app=web'"]),
+        ("deletePods: default/job/name=web", ["'default/job/name=web'"]),
+        ("deletePods: 'admin/?count=1'", ["'admin/?count=1'"]),
+        ("crash: '@pod:shop/?owners=daemonset/kube-proxy'", ["=daemonset/kube-proxy', start"]),
+        ("staleCaches: [m1, pods], for: 1", ["StaleCaches('m1', resource='pods'"]),
     ],
 )
 def test_a_short_form_stands_for_these_faults(entry, faults):
@@ -221,7 +228,9 @@ def test_a_short_form_stands_for_these_faults(entry, faults):
     [
         ("faults: [{crash: '@pod:web#x', at: 1}]", "count the nodes from '#0'"),
         ("script: [{drain: '@laeder', at: 1}]", "did you mean '@leader'"),
+        ("faults: [{cut: [admin, apiserver], at: 1, for: 1}]", "from whole hosts"),
         ("script: [{drain: [], at: 1}]", "name at least one"),
+        ("goals: [always: {running: [app=web, 1]}]", "the goal .* names 'app=web'"),
     ],
 )
 def test_a_malformed_selector_is_refused(text, remedy):
@@ -232,6 +241,56 @@ def test_a_malformed_selector_is_refused(text, remedy):
 def test_a_step_in_python_takes_no_list():
     with pytest.raises(InvalidScenario, match="give a step for each"):
         tiny(script=[Drain(("n1", "n2"), at_s=1)])
+
+
+def _object(kind, name, namespace="default"):
+    return {"kind": kind, "metadata": {"name": name, "namespace": namespace}}
+
+
+@pytest.mark.parametrize(
+    ("applied", "selector", "query"),
+    [
+        (_object("Namespace", "web"), "web", "web"),
+        (_object("Namespace", "etcd"), "etcd", "etcd"),
+        (_object("Pod", "web"), "default/web", "default/web"),
+        (_object("Job", "late", "shop"), "late", "shop/?owners=job/late"),
+        (_object("Job", "web", "shop"), "web", _OWNED),
+    ],
+)
+def test_a_selector_knows_the_objects_that_steps_apply(applied, selector, query):
+    scenario = tiny(
+        workload=[_object("Job", "web", "other"), deployment("web")],
+        script=[Apply({"apiVersion": "v1", **applied}, at_s=0)],
+        faults=FaultPlan((names.DeletePods(selector, start=names.At(1)),)),
+    )
+    assert [fault.pods for fault in scenario.drawn(0).plan] == [query]
+
+
+def test_the_fields_of_a_users_step_or_condition_are_no_targets():
+    @attrs.frozen
+    class Probe(names.Step):
+        host: str = "web"
+        nodes: int = 3
+
+        async def perform(self, client):
+            del client
+
+    @attrs.frozen
+    class Holds(Predicate):
+        name: str = "replicas >= 2"
+
+        def missing(self, view):
+            del view
+            return ""
+
+    scenario = tiny(script=[Probe(at_s=1)], goals=[names.Always("enough", Holds())])
+    assert scenario.drawn(0).script == (Probe(at_s=1),)
+
+
+def test_a_users_controller_keeps_the_short_name_of_a_component():
+    controller = names.CustomController(Controller, name="scheduler", replicas=2)
+    faults = FaultPlan((names.KillActor("scheduler-1/scheduler", start=names.At(1)),))
+    assert tiny(controllers=[controller], faults=faults).drawn(0).plan == faults
 
 
 def _run(text, masters=1):
@@ -251,6 +310,27 @@ def test_uncordon_means_the_node_that_the_drain_of_a_pod_has_found():
 
 
 @pytest.mark.slow
+def test_exec_takes_only_a_pod_that_meets_all_conditions_of_its_query():
+    steps = [
+        {"exec": query, "command": "true", "at": 1, "patience": 2, "mayFail": True}
+        for query in ("web?nodes=n1", "web?nodes=n2")
+    ]
+    scenario = _scenario(f"script: {json.dumps(steps)}\nchaos: 4", "{masters: 1, nodes: 2}")
+    outcome = scenario.run()
+    assert sorted("not found" in step.problem for step in outcome.timeline.steps) == [False, True]
+    (warning,) = outcome.judgement.warnings
+    assert "matched nothing" in warning
+
+
+@pytest.mark.slow
+def test_a_step_that_may_fail_warns_if_its_role_is_never_found():
+    step = "{cordon: '@pod:app=wbe', at: 1, patience: 2, mayFail: true}"
+    outcome = _scenario(f"script: [{step}]\nchaos: 4", "{masters: 1, nodes: 1}").run()
+    (warning,) = outcome.judgement.warnings
+    assert "matched nothing" in warning
+
+
+@pytest.mark.slow
 def test_restart_means_the_host_that_the_crash_of_a_role_has_struck():
     faults = "[{crash: '@leader', at: 1}, {restart: '@leader', at: 6}]"
     (span,) = _run(f"faults: {faults}\nchaos: 8", masters=3).timeline.host_spans
@@ -267,10 +347,13 @@ def test_a_cut_of_a_kubelet_makes_its_node_unready_and_leaves_its_pod_running():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("component", ["scheduler", "controller-manager"])
-def test_no_pod_is_added_while_a_component_is_cut_off(component):
+@pytest.mark.parametrize(
+    ("kind", "component"),
+    [("cut", "scheduler"), ("cut", "controller-manager"), ("clog", "scheduler")],
+)
+def test_no_pod_is_added_while_a_component_is_cut_off(kind, component):
     _run(
-        f"faults: [{{cut: [{component}, apiserver], at: 1, for: 8}}]\nchaos: 10\n"
+        f"faults: [{{{kind}: [{component}, apiserver], at: 1, for: 8}}]\nchaos: 10\n"
         "script: [{scale: web, replicas: 2, at: 2}]\n"
         "goals: [{always: {not: {running: [web, 2]}}, until: 8}, {eventually: {running: [web, 2]}}]"
     )

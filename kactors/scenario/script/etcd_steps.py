@@ -45,6 +45,7 @@ class _OfMember(EtcdStep):
     """
 
     host: str
+    host_field = "host"
 
     def unmatched(self, view: View) -> str:
         """Describe a host that is not a control plane node."""

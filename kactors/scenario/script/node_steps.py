@@ -22,6 +22,7 @@ class DrainInTurn(Step):
     """
 
     nodes: tuple[str, ...] = attrs.field(converter=name_tuple)
+    host_field = "nodes"
 
     @property
     def summary(self) -> str:

@@ -89,9 +89,7 @@ class ScriptStep:
     @property
     def host_field(self) -> str:
         """The field that names the step's host, or several; empty if it has none."""
-        if getattr(self, "kind", "") in {"nodes", "node"}:
-            return "name"
-        return next((name for name in ("node", "nodes", "host") if hasattr(self, name)), "")
+        return ""
 
     def named_hosts(self) -> tuple[str, ...]:
         """Return the hosts, zones and roles that the step names."""
@@ -100,6 +98,13 @@ class ScriptStep:
     def named_roles(self) -> tuple[str, ...]:
         """Return the roles that the step names, such as ``@leader``."""
         return tuple(name for name in self.named_hosts() if name.startswith(SYMBOL))
+
+    def is_not_found(self, problem: str) -> bool:
+        """Return whether the step's last error says that its role or query has selected nothing."""
+        queries = [self.name] if isinstance(self, Exec) and "/" in self.name else []
+        return any(
+            problem.endswith(f'"{one}" not found') for one in (*self.named_roles(), *queries)
+        )
 
     def with_hosts(self, resolve: Callable[[str], str]) -> Self:
         """Return the step with each of its hosts replaced by ``resolve(name)``."""
@@ -171,14 +176,17 @@ class _OfObject(Step):
 
     def unmatched(self, view: View) -> str:
         """Describe an object that has never existed."""
+        if self.named_roles():
+            return ""
         plural = self.kind
         with suppress(UnknownKind):  # a custom kind
             plural = REGISTRY.by_name(self.kind).plural
-        return (
-            ""
-            if self.named_roles()
-            else view.known.never_existed(plural, self.namespace, self.name)
-        )
+        return view.known.never_existed(plural, self.namespace, self.name)
+
+    @property
+    def host_field(self) -> str:
+        """The field ``name`` if the object is a node."""
+        return "name" if self.kind in {"nodes", "node"} else ""
 
     async def _client_and_namespace(self, client: Client) -> tuple[ResourceClient, str]:
         """Return the client of the object's kind, and the object's namespace, if it has one."""
@@ -352,6 +360,7 @@ class _OfNode(Step):
     """A step for one node."""
 
     node: str
+    host_field = "node"
 
     def unmatched(self, view: View) -> str:
         """Describe a node that has never existed."""
@@ -484,13 +493,17 @@ class Exec(Step):
 
     async def _running_pod(self, client: Client) -> Object:
         """Return the pod with the name, or else a pod of the workload, preferably a ready one."""
-        query = PodQuery.parse(self.name) if "/" in self.name else None
-        pods = (await client.resource("pods").list("" if query else self.namespace)).items
-        named = (
-            [pod for pod in pods if (query.matches(pod) if query else name_of(pod) == self.name)]
-            or [pod for pod in pods if workload_of(pod).endswith(f"/{self.name}")]
-            or [pod for pod in pods if name_of(pod).startswith(f"{self.name}-")]
-        )
+        if "/" in self.name:
+            kinds = ("pods", "nodes", "services")
+            objects = {kind: (await client.resource(kind).list("")).items for kind in kinds}
+            named = PodQuery.parse(self.name).pods_of(objects.__getitem__)
+        else:
+            pods = (await client.resource("pods").list(self.namespace)).items
+            named = (
+                [pod for pod in pods if name_of(pod) == self.name]
+                or [pod for pod in pods if workload_of(pod).endswith(f"/{self.name}")]
+                or [pod for pod in pods if name_of(pod).startswith(f"{self.name}-")]
+            )
         running = [pod for pod in named if field(pod, "status", "phase") == "Running"]
         if not running:
             raise NotFound("running pods", self.name)

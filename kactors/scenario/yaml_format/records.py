@@ -38,6 +38,7 @@ _SYNONYMS: Final = {
 }  # fmt: skip
 #: The fields of faults and steps that take one target. A list stands for an entry for each.
 TARGETS: Final = ("host", "node", "address")
+_TARGET: Final = re.compile(r"(?!(in|out|both)$)[A-Za-z@*]")
 #: Main fields that mean little without the next one, so that the writer names both.
 _PAIRED: Final = ("source", "left", "low")
 
@@ -125,12 +126,20 @@ class Record(Form):
         if main is None:
             keys = ", ".join(field.key for field in self.fields)
             raise place.refuse(value, f"give a mapping with some of {keys}" if keys else "omit it")
-        if isinstance(value, list) and not (main.form.takes_list or _lists_targets(main, value)):
+        if isinstance(value, list) and not (main.form.takes_list or self._lists_targets(value)):
             if len(value) > len(self.positional):
                 keys = ", ".join(field.key for field in self.positional)
                 raise place.error(f"{self.key} takes only {keys} here: write one entry for each")
             return [(self.positional[n].key, item, place / n) for n, item in enumerate(value)]
         return [(main.key, value, place)]
+
+    def _lists_targets(self, items: list[Any]) -> bool:
+        """Return whether a list has several targets, and not one with the fields that follow it."""
+        main, *following = (field.name for field in self.positional)
+        # A resource, a number with a unit and a direction are texts, too.
+        if main not in TARGETS or (following == ["resource"] and len(items) == 2):
+            return False
+        return all(isinstance(item, str) and _TARGET.match(item) for item in items)
 
     def build(self, entries: Iterable[Entry], place: Place) -> Any:
         """Return the object for the fields of a mapping."""
@@ -319,13 +328,6 @@ class OneOf(Form):
         below = [{"$ref": f"#/definitions/{name}"}, *record.short_schemas(definitions)]
         kind = {"description": record.description, "anyOf": below}
         return {**record.mapping_schema({**beside, record.key: kind}), "required": [record.key]}
-
-
-def _lists_targets(main: Field, items: list[Any]) -> bool:
-    """Return whether a list has several targets, and not one with a number or a direction."""
-    return main.name in TARGETS and all(
-        isinstance(item, str) and re.match(r"(?!(in|out|both)$)[A-Za-z@*]", item) for item in items
-    )
 
 
 def _timing_keys(keys: Iterable[str]) -> Sequence[str]:
