@@ -222,6 +222,9 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
         elif record is None:
             text = f"{subject} had not finished at the end of the run"
             yield key, Notice("step-unfinished", text, step=step.summary)
+        elif record.may_fail and step.is_not_found(record.problem):
+            text = f"{subject} matched nothing: {record.problem}"
+            yield key, Notice("step-unmatched", text, step=step.summary)
         elif not (record.done or record.may_fail) and scenario.budget == "beyond":
             text = f"{subject} was not carried out: {record.problem}"  # else it is a violation
             yield key, Notice("step-unfinished", text, step=step.summary)
