@@ -15,6 +15,7 @@ from kactors.scenario.runner.logs import SourceLog
 from kactors.scenario.runner.view import View
 from kactors.scenario.why.containers import restarts, termination
 from kactors.scenario.why.explanation import Explanation
+from kactors.scenario.why.pods import about_pods
 from kactors.scenario.why.records import Records, container_statuses
 
 _LINE_SHOWN = 200
@@ -136,6 +137,10 @@ class Restarts(PodPredicate):
 
     def explanation(self, view: View, records: Records) -> Explanation:
         """Explain the restarts."""
-        lives = self._lives(view, records)
-        found = (one for life in lives for one in restarts(records, life, last=self.at_most + 1))
-        return Explanation.of(end for at_s, _, end in found if at_s >= view.since_s)
+        ends = (
+            (life, end)
+            for life in self._lives(view, records)
+            for at_s, _, end in restarts(records, life, last=self.at_most + 1)
+            if at_s >= view.since_s
+        )
+        return about_pods(records, ends)

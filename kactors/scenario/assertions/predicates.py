@@ -7,6 +7,7 @@ in a `View`. It never sends a message and has no state. One that names objects a
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import ClassVar, Final
 
 import attrs
@@ -31,12 +32,12 @@ from kactors.scenario.runner.view import View
 from kactors.scenario.why.explanation import Explanation
 from kactors.scenario.why.lives import PodLife, lives_in, pod_deletion
 from kactors.scenario.why.nodes import master_troubles, not_ready
-from kactors.scenario.why.objects import thing
-from kactors.scenario.why.pods import explain_pods
+from kactors.scenario.why.objects import WORKLOAD_RESOURCES, thing
+from kactors.scenario.why.pods import about_pods
 from kactors.scenario.why.records import Records, container_statuses
 from kactors.scenario.why.refusals import refusal_text
 from kactors.scenario.why.unready import states_of
-from kactors.scenario.why.workloads import explain_workload
+from kactors.scenario.why.workloads import explain_shortages, workload_named, workloads_of
 
 _ZONE: Final = "topology.kubernetes.io/zone"
 _LEADERLESS: Final = {
@@ -105,10 +106,21 @@ class PodPredicate(Predicate):
         return [life for life in lives if self._counts(view, self.namespace, name_of(life.last))]
 
     def explanation(self, view: View, records: Records) -> Explanation:
-        """Explain the workloads of the pods; only the one with that name, if there is one."""
-        name = self.prefix.rpartition("/")[2].removesuffix("-")
-        own = explain_workload(records, self.namespace, name, view.now_s)
-        return own if own.subjects else explain_pods(records, self._lives(view, records))
+        """Explain the workloads of the pods; only the one with that name, if that lacks pods."""
+        return self._shortages(view, records, None)
+
+    def _shortages(self, view: View, records: Records, wanted: int | None) -> Explanation:
+        """Return `explanation`, given the number of pods that are needed in all."""
+        kind, _, name = self.prefix.removesuffix("-").rpartition("/")
+        resources, now_s = [f"{kind}s"] if kind else WORKLOAD_RESOURCES, view.now_s
+        workloads = workloads_of(records, (life.last for life in self._lives(view, records)), now_s)
+        counts_old = wanted is not None
+        wanted = wanted if len(workloads) <= 1 else None
+        explain = partial(
+            explain_shortages, records, at_s=now_s, wanted=wanted, counts_old=counts_old
+        )
+        own = workload_named(records, self.namespace, name, now_s, resources)
+        return explain([own]) or explain(workloads)
 
 
 class Undecided(str):
@@ -246,8 +258,10 @@ class Ready(Predicate):
 
     def explanation(self, view: View, records: Records) -> Explanation:
         """Explain the workload."""
-        place = self.namespace, self.name
-        return explain_workload(records, *place, view.now_s, self._kinds, wanted=self.replicas)
+        workload = workload_named(records, self.namespace, self.name, view.now_s, self._kinds)
+        return explain_shortages(
+            records, [workload], view.now_s, wanted=self.replicas, counts_old=not self.image
+        )
 
     @property
     def _kinds(self) -> tuple[str, ...]:
@@ -401,7 +415,8 @@ class RolloutFailed(Predicate):
 
     def explanation(self, view: View, records: Records) -> Explanation:
         """Explain the Deployment."""
-        return explain_workload(records, self.namespace, self.name, view.now_s, ["deployments"])
+        deployment = workload_named(records, self.namespace, self.name, view.now_s, ["deployments"])
+        return explain_shortages(records, [deployment], view.now_s)
 
 
 @classes.frozen(repr=False)
@@ -427,6 +442,10 @@ class Running(PodPredicate):
         if len(uids) >= self.pods:
             return ""
         return f"{len(uids)} of {self.pods} pods named {self.prefix}* run on nodes that are up"
+
+    def explanation(self, view: View, records: Records) -> Explanation:
+        """Explain why the workloads have too few pods."""
+        return self._shortages(view, records, self.pods)
 
 
 @classes.frozen(repr=False)
@@ -484,10 +503,12 @@ class NoPodsDeleted(PodPredicate):
 
     def explanation(self, view: View, records: Records) -> Explanation:
         """Explain the deletions."""
-        lives = [
-            life for life in self._lives(view, records) if uid_of(life.last) in view.first_pods
-        ]
-        return Explanation.of(pod_deletion(records, life, life.mark) for life in lives if life.mark)
+        deletions = (
+            (life, pod_deletion(records, life, life.mark))
+            for life in self._lives(view, records)
+            if life.mark and uid_of(life.last) in view.first_pods
+        )
+        return about_pods(records, deletions)
 
 
 @classes.frozen(repr=False)
@@ -566,7 +587,8 @@ class Completed(Predicate):
 
     def explanation(self, view: View, records: Records) -> Explanation:
         """Explain the Job."""
-        return explain_workload(records, self.namespace, self.name, view.now_s, ["jobs"])
+        job = workload_named(records, self.namespace, self.name, view.now_s, ["jobs"])
+        return explain_shortages(records, [job], view.now_s)
 
 
 @classes.frozen(repr=False)

@@ -71,7 +71,7 @@ from kactors.scenario.why.pods import (
 from kactors.scenario.why.records import FaultPeriod, Records
 from kactors.scenario.why.refusals import refusal_text
 from kactors.scenario.why.unready import problem_of
-from kactors.scenario.why.workloads import Shortage, workloads_of
+from kactors.scenario.why.workloads import explain_shortages
 from kactors.scenario.zones import can_grow
 from kactors.search.signatures import refined
 
@@ -604,7 +604,7 @@ class RunEnvironment:
         """Return the explanation of the violations that concern some pods, or else their own."""
         explanations = (violation.explanation for violation in self.violations)
         own = Explanation.merged(one for one in explanations if concerns(self.records, one, pod))
-        return own or explanation_of(self.explain(pod))
+        return own or explanation_of(self.explain(pod)).masked(self.redactor.mask)
 
     def object_to(self, violation: Violation) -> None:
         """Record a violation with its logs; unless it has an explanation, with that of its pods."""
@@ -649,11 +649,8 @@ class RunEnvironment:
         phase = "end" if self.is_up else "start"
         part = "update" if waiting and all(one.is_update for one in waiting) else first.what
         finding = Notice("not-settled", text, phase=phase, part=part, of=first.workload)
-        now_s, objects = self.clock.now_s, filter(None, (one.obj for one in waiting[:5]))
-        workloads = workloads_of(self.records, objects, now_s)
-        cause = Explanation.merged(
-            Shortage(self.records, one, now_s).explanation() for one in workloads
-        )
+        now_s, objects = self.clock.now_s, (one.obj or {} for one in waiting[:5])
+        cause = explain_shortages(self.records, objects, now_s)
         self.object_to(Violation("liveness", signature, finding, now_s, explanation=cause))
         if not self.accepts(self.violations[-1]):  # whose id has its Secrets masked
             return

@@ -6,6 +6,7 @@ from typing import Final
 
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object, field
+from kactors.api.pods import all_containers
 from kactors.node.pods.container_status import LOST
 from kactors.scenario.why.explanation import Cause
 from kactors.scenario.why.lives import PodLife
@@ -119,11 +120,7 @@ def _stop_by_kubelet(
             return Cause(event.at_s, text, "event Killing", cause)
         elif why.startswith("definition changed"):
             text = f"the kubelet stopped {subject}, as its image was changed"
-            cause = Cause(event.at_s, text, "event Killing")
-            changes = [
-                one for one in life.changes if _image(one.before, name) != _image(one.after, name)
-            ]
-            return Cause(cause.at_s, text, cause.source, write(records, changes[-1]))
+            return Cause(event.at_s, text, "event Killing", _new_image(records, life, name, event))
         elif event.reason == "FailedPostStartHook":
             cause = Cause(
                 event.at_s, f"the postStart hook of {subject} failed", f"event {event.reason}"
@@ -133,9 +130,18 @@ def _stop_by_kubelet(
     return None
 
 
-def _image(pod: Object | None, name: str) -> str:
-    containers = field(pod or {}, "spec", "containers", default=())
-    return next((container["image"] for container in containers if container["name"] == name), "")
+def _new_image(records: Records, life: PodLife, name: str, event: RecordedEvent) -> Cause | None:
+    """Return the last write before an Event that has changed the image of a container."""
+
+    def image(pod: Object) -> list[str]:
+        return [one["image"] for one in all_containers(pod) if one["name"] == name]
+
+    for change in reversed(life.changes):
+        is_earlier = records.seconds(change.at_ns) <= event.at_s
+        before, after = change.before, change.after
+        if is_earlier and before and after and image(before) != image(after):
+            return write(records, change)
+    return None
 
 
 def probe_failure(records: Records, pod: Object, name: str, event: RecordedEvent) -> Cause:

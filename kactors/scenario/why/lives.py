@@ -1,5 +1,6 @@
 """The life of a pod, and the causes of its deletion or its failure."""
 
+import re
 from collections.abc import Iterator
 from math import inf
 from typing import Final
@@ -13,17 +14,16 @@ from kactors.scenario.why.explanation import Cause
 from kactors.scenario.why.nodes import evicting_taint, full_disk, host_down
 from kactors.scenario.why.objects import absence, author_text, deletion, marks
 from kactors.scenario.why.records import RecordedEvent, Records
-from kactors.scenario.why.settings import behaviour, by_field
+from kactors.scenario.why.settings import behaviour, by_field, container_path
 
-_RESOURCES: Final[Keys] = ("spec", "containers", 0, "resources")
-#: Fragments of the messages with which a kubelet ends or refuses a pod, each with the field that
-#: decides that, and how to change it.
+#: Fragments of the messages with which a kubelet ends or refuses a pod, each with the field
+#: of the pod or of its container that decides that, and how to change it.
 _KUBELET_ENDS: Final[tuple[tuple[str, Keys, str], ...]] = (
-    ("local ephemeral storage", (*_RESOURCES, "limits"), "raise the limit, or write less"),
-    ("local storage usage", (*_RESOURCES, "limits"), "raise the limit, or write less"),
+    ("local ephemeral storage", ("resources", "limits"), "raise the limit, or write less"),
+    ("local storage usage", ("resources", "limits"), "raise the limit, or write less"),
     ("EmptyDir volume", ("spec", "volumes"), "raise the sizeLimit, or write less"),
-    ("low on resource", (*_RESOURCES, "requests"), "request what the pod uses"),
-    ("have enough resource", (*_RESOURCES, "requests"), "request what the node has"),
+    ("low on resource", ("resources", "requests"), "request what the pod uses"),
+    ("have enough resource", ("resources", "requests"), "request what the node has"),
     ("specified deadline", ("spec", "activeDeadlineSeconds"), "give the pod more time"),
     ("Predicate Node", ("spec", "nodeName"), "name a node that takes the pod"),
 )
@@ -172,8 +172,10 @@ def kubelet_end(records: Records, pod: Object, cause: Cause, at_s: float) -> Cau
         if fragment in text:
             key = "memory-bytes" if "memory" in text else "disk-bytes"
             is_usage = "usage" in text.lower() or "low on" in text
-            first = pod["spec"]["containers"][0]["name"]
-            usage = behaviour(records, pod, first, key, at_s) if is_usage else None
+            named = re.search(r"Container (\S+) ", text)
+            name = named[1] if named else pod["spec"]["containers"][0]["name"]
+            usage = behaviour(records, pod, name, key, at_s) if is_usage else None
+            container = container_path(pod, name) if path[0] == "resources" else ()
             cause = Cause(cause.at_s, text, cause.source, usage)
-            return by_field(records, cause, pod, path, at_s, advice)
+            return by_field(records, cause, pod, (*container, *path), at_s, advice)
     return cause

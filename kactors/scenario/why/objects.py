@@ -253,7 +253,7 @@ def write(records: Records, change: Change, depth: int = 0) -> Cause:
     if before is None:
         return Cause(at_s, f"{author_text(author)} created {of_change(change)}", "audit", cause)
     fields = [
-        f"{path} from {_short_value_text(old)} to {_short_value_text(new)}"
+        f"{path} from {_short_text(records, old)} to {_short_text(records, new)}"
         for path, old, new in differences(_written(before), _written(after), kind=kind_of(after))
     ]
     more = f" and {counted(len(fields) - 2, 'more field')}" if len(fields) > 2 else ""
@@ -289,8 +289,9 @@ def _autoscaled(records: Records, change: Change, at_s: float) -> Cause | None:
     return None
 
 
-def _short_value_text(value: Any) -> str:
-    text = "nothing" if value is None else str(value)
+def _short_text(records: Records, value: Any) -> str:
+    # A sensitive value that is cut off would no longer be recognized.
+    text = "nothing" if value is None else records.redactor.mask(str(value))
     return text if len(text) <= 60 else f"{text[:57]}..."
 
 

@@ -22,12 +22,12 @@ from kactors.scenario.why.records import Records, container_statuses
 from kactors.scenario.why.refusals import not_created
 from kactors.scenario.why.unready import states_of
 from kactors.scenario.why.workloads import (
-    Shortage,
+    explain_shortages,
     loss_of,
     node_remedy,
     not_replaced,
     refused_write,
-    workloads_of,
+    workload_named,
 )
 
 _RESTARTS_TOLD: Final = 3
@@ -115,12 +115,10 @@ def lives_named(records: Records, name: str, namespace: str = "default") -> list
         return lives
     lives = sorted(lives_in(records, namespace, records.now_s), key=lambda life: life.called)
     owned = [life for life in lives if name in _owner_names(records, life)]
-    # The pods of other owners, such as custom resources, can be known only by their names.
-    return owned or [
-        life
-        for life in lives
-        if name_of(life.last).startswith(f"{name}-") and not not_created(records, namespace, name)
-    ]
+    if owned or workload_named(records, namespace, name, records.now_s):
+        return owned
+    # The pods of an object that does not own them itself can be known only by their names.
+    return [life for life in lives if name_of(life.last).startswith(f"{name}-")]
 
 
 def _qualified(name: str, namespace: str) -> tuple[str, str]:
@@ -157,12 +155,16 @@ def explain(records: Records, name: str, namespace: str = "default") -> list[Pod
 
 def explain_pods(records: Records, lives: Iterable[PodLife]) -> Explanation:
     """Explain why the workloads of some pods lack pods, or else what has happened to these."""
-    now_s, pods = records.now_s, list(lives)
-    workloads = workloads_of(records, (life.last for life in pods), now_s)
-    shortages = [Shortage(records, workload, now_s).explanation() for workload in workloads]
-    return Explanation.merged(shortages) or explanation_of(
-        fate for life in pods for fate in _fates(records, life)[-1:]
-    )
+    pods = list(lives)
+    shortages = explain_shortages(records, (life.last for life in pods), records.now_s)
+    return shortages or explanation_of(_last_fate(records, life) for life in pods)
+
+
+def about_pods(records: Records, losses: Iterable[tuple[PodLife, Cause]]) -> Explanation:
+    """Return an explanation that consists of what has happened to some pods."""
+    pairs = list(losses)
+    workloads = (workload_of(records, life.last, records.now_s) for life, _ in pairs)
+    return Explanation.of(cause for _, cause in pairs).about(*map(key_of, workloads))
 
 
 def explain_step(records: Records, summary: str, begun_s: float, at_s: float) -> Explanation:
@@ -176,13 +178,13 @@ def explain_step(records: Records, summary: str, begun_s: float, at_s: float) ->
         for life in lives_of(records, *key, at_s)[-1:]:
             author = life.mark and records.author(life.mark)
             if life.exists and author and author.origin is step:
-                parts.append(Explanation.of(blockers=states_of(records, life.last, at_s)))
-            elif ("pods", *key) in refused:
-                parts.append(
-                    Shortage(records, workload_of(records, life.last, at_s), at_s).explanation()
-                )
-    blockers = Explanation.merged(parts).blockers or master_troubles(records, at_s, at_s)
-    return Explanation.of(filter(None, [records.beginning_of(step)]), blockers)
+                states = Explanation.of(blockers=states_of(records, life.last, at_s))
+                parts.append(states.about(key_of(workload_of(records, life.last, at_s))))
+    spared = (records.last_state(key, at_s) for key in refused if key[0] == "pods")
+    found = Explanation.merged([*parts, explain_shortages(records, spared, at_s)])
+    blockers = found.blockers or master_troubles(records, at_s, at_s)
+    beginning = filter(None, [records.beginning_of(step)])
+    return Explanation.of(beginning, blockers).about(*found.subjects)
 
 
 def concerns(records: Records, explanation: Explanation, name: str) -> bool:
@@ -247,12 +249,14 @@ def _last_fate(records: Records, life: PodLife) -> PodFate:
     if life.has_failed or life.mark is not None:
         loss = loss_of(records, life, now_s)
         if life.mark is None or life.has_failed:
-            text = f"{subject} failed" + f": {loss.text if loss else 'its status gives no reason'}"
+            text = f"{subject} failed: {loss.text if loss else 'its status gives no reason'}"
             return PodFate(life.called, text, Explanation.of(filter(None, [loss])))
         assert loss is not None, "a deletion is a loss"
         verb = _VERBS.get(disruption_of(life.mark.after or life.mark.before or {}), "deleted")
         text = f"{subject} was {verb} {at_text(records.seconds(life.mark.at_ns))}{_because(loss)}"
         stays = [not_replaced(records, life, now_s)] if lost else []
+        if life.exists and not lost:
+            stays = [state for state in states_of(records, pod) if state.edits]
         advice = node_remedy(records, life.node, now_s) if lost else ""
         return PodFate(life.called, text, Explanation.of([loss], stays), advice=advice)
     if field(pod, "status", "phase") == "Succeeded":

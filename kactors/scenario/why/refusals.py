@@ -14,7 +14,7 @@ from kactors.scenario.places import Keys
 from kactors.scenario.why.explanation import Cause
 from kactors.scenario.why.objects import absence
 from kactors.scenario.why.records import Records
-from kactors.scenario.why.settings import by_field
+from kactors.scenario.why.settings import by_field, container_path
 
 _ENFORCE: Final = "pod-security.kubernetes.io/enforce"
 _WEBHOOKS: Final = ("validatingwebhookconfigurations", "mutatingwebhookconfigurations")
@@ -28,7 +28,7 @@ _MISSING: Final = (
 
 def not_created(records: Records, namespace: str, name: str, at_s: float = inf) -> Cause | None:
     """Return why pods of a workload were not created; None if none was refused."""
-    for kind in ("ReplicaSet", "StatefulSet", "DaemonSet", "Job"):
+    for kind in ("ReplicaSet", "StatefulSet", "DaemonSet", "Job", "ReplicationController"):
         for owner in records.objects(f"{kind.lower()}s", namespace, at_s):
             names = (name_of(owner), *(reference["name"] for reference in owners_of(owner)))
             events = [
@@ -79,11 +79,14 @@ def refusal(records: Records, cause: Cause, obj: Object, at_s: float) -> Cause:
             return by_field(records, cause, obj, ("spec", name), at_s, advice)
     for rule, path, advice in _rules(records, cause.text, namespace, at_s):
         cause = by_field(records, cause, rule, path, at_s, advice)
-    container: Keys = ("spec", "containers", 0)
-    if kind_of(obj) == "Pod" and "violates PodSecurity" in cause.text:
+    if kind_of(obj) != "Pod":
+        return cause
+    named = re.search(r'(?:must specify \S+ for: |containers? ")([\w-]+)', cause.text)
+    container = container_path(obj, named[1] if named else "")
+    if "violates PodSecurity" in cause.text:
         advice = "set what the message lists"
         return by_field(records, cause, obj, (*container, "securityContext"), at_s, advice)
-    if kind_of(obj) == "Pod" and re.search("must specify|usage per|request ratio per", cause.text):
+    if re.search("must specify|usage per|request ratio per", cause.text):
         return by_field(records, cause, obj, (*container, "resources"), at_s, "make them comply")
     return cause
 

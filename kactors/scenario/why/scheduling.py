@@ -1,5 +1,6 @@
 """Explains why a pod has no node, from the rejections that the scheduler has noted."""
 
+import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
@@ -8,20 +9,18 @@ import attrs
 from kactors.api.meta import get_condition, kind_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated
+from kactors.api.pods import all_containers
 from kactors.plain_text import listed
 from kactors.scenario.places import Keys
 from kactors.scenario.why.explanation import Cause
 from kactors.scenario.why.nodes import master_troubles, taint_text, tainting, taints_of
 from kactors.scenario.why.objects import absence, author_text, workload_of, write
 from kactors.scenario.why.records import Records
-from kactors.scenario.why.settings import by_field
+from kactors.scenario.why.settings import by_field, container_path, largest_container
 
-_CONTAINER: Final[Keys] = ("spec", "containers", 0)
 _AFFINITY: Final[Keys] = ("spec", "affinity")
 #: Fragments of the messages of filters, each with the field that they object to, and its change.
 _FILTERS: Final[tuple[tuple[str, Keys, str], ...]] = (
-    ("Insufficient", (*_CONTAINER, "resources", "requests"), "request less, or add nodes"),
-    ("free ports", (*_CONTAINER, "ports"), "use another hostPort, or add nodes"),
     ("existing pods anti-affinity", ("metadata", "labels"), ""),
     ("anti-affinity", (*_AFFINITY, "podAntiAffinity"), "make it a preference, or add nodes"),
     ("pod affinity", (*_AFFINITY, "podAffinity"), "make it a preference, or run those pods"),
@@ -102,6 +101,17 @@ def _with_field(records: Records, cause: Cause, pod: Object, plugin: str, at_s: 
             at_s,
             "let it select further nodes, or label some",
         )
+    if lack := re.search(r"Insufficient ([^\s,]+)", cause.text):
+        requests = (*largest_container(pod, lack[1]), "resources", "requests")
+        return by_field(records, cause, pod, requests, at_s, "request less, or add nodes")
+    if plugin == "NodePorts":
+        names = (
+            container["name"]
+            for container in all_containers(pod)
+            if any(port.get("hostPort") for port in container.get("ports") or ())
+        )
+        ports = (*container_path(pod, next(names, "")), "ports")
+        return by_field(records, cause, pod, ports, at_s, "use another hostPort, or add nodes")
     for fragment, path, advice in _FILTERS:
         if fragment in cause.text:
             return by_field(records, cause, pod, path, at_s, advice)

@@ -7,6 +7,7 @@ import attrs
 from kactors.api.behaviour_annotations import PREFIX
 from kactors.api.meta import annotations_of, kind_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object
+from kactors.api.pods import all_containers, container_requests
 from kactors.scenario.places import Keys, Position
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.explanation import Cause, Edit
@@ -89,6 +90,13 @@ def container_path(pod: Object, name: str) -> Keys:
             if container["name"] == name:
                 return "spec", part, index
     return "spec", "containers", 0
+
+
+def largest_container(pod: Object, resource: str) -> Keys:
+    """Return the path of the container of a pod that requests the most of a resource."""
+    containers = (*pod["spec"]["containers"], *all_containers(pod))  # the first, if all are equal
+    largest = max(containers, key=lambda one: container_requests(one).get(resource, 0))
+    return container_path(pod, largest["name"])
 
 
 def behaviour(

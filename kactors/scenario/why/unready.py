@@ -202,7 +202,7 @@ def _failed_start(records: Records, pod: Object, cause: Cause, at_s: float) -> C
         own = "securityContext" in pod["spec"][container[1]][container[2]]
         path = (*(container if own else ("spec",)), "securityContext")
         advice = "give a runAsUser other than 0"
-    elif "image" in message.lower():
+    elif "image" in message.lower() and not message.startswith(_PREPARING):
         if "not found" not in message and (
             flaky := behaviour(records, pod, name, "pull-failure", at_s)
         ):

@@ -9,11 +9,11 @@ import attrs
 
 from kactors.api.meta import (
     is_being_deleted,
-    is_true,
     kind_of,
     labels_of,
     name_of,
     namespace_of,
+    owner_of_controller,
     uid_of,
 )
 from kactors.api.objects import Object, field
@@ -24,10 +24,9 @@ from kactors.controllers.pod_garbage_collector import OUT_OF_SERVICE
 from kactors.controllers.taint_eviction import no_execute_taints, tolerated_for
 from kactors.plain_text import counted
 from kactors.scenario.places import Keys
-from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.containers import container_end, ended_attempt, last_end
 from kactors.scenario.why.explanation import Cause, Explanation
-from kactors.scenario.why.lives import PodLife, kubelet_end, lives_in, pod_deletion
+from kactors.scenario.why.lives import PodLife, kubelet_end, lives_in, lives_of, pod_deletion
 from kactors.scenario.why.nodes import (
     control_plane_outage,
     host_down,
@@ -45,15 +44,28 @@ from kactors.scenario.why.objects import (
     workload_of,
     write,
 )
+from kactors.scenario.why.readiness import Readiness, is_ready
 from kactors.scenario.why.records import Key, Records, container_statuses
 from kactors.scenario.why.refusals import not_created, refusal
 from kactors.scenario.why.scheduling import claims_of, node_choice
-from kactors.scenario.why.settings import by_field
+from kactors.scenario.why.settings import behaviour, by_field
 from kactors.scenario.why.unready import states_of
 
+__all__ = [
+    "Shortage",
+    "explain_shortages",
+    "is_ready",
+    "loss_of",
+    "node_remedy",
+    "not_replaced",
+    "refused_write",
+    "workload_named",
+    "workloads_of",
+]
+
 _CONTROLLERS: Final = "kube-controller-manager"
-#: A workload that has been whole for this long is not the cause of a failure.
-_RECOVERED_S: Final = 2.0
+_SURGE: Final = "use RollingUpdate with maxUnavailable: 0"
+_JOB_CONTROLLER: Final = "system:serviceaccount:kube-system:job-controller"
 #: The reasons of the Events with which a Job gives up, and the fields that decide that.
 _JOB_LIMITS: Final = {
     "BackoffLimitExceeded": "backoffLimit",
@@ -62,33 +74,39 @@ _JOB_LIMITS: Final = {
 }
 
 
-def is_ready(pod: Object) -> bool:
-    """Return whether a pod gets new calls."""
-    return is_true(pod, "Ready") and not is_being_deleted(pod)
-
-
 def workloads_of(records: Records, objects: Iterable[Object], at_s: float) -> list[Object]:
     """Return the workloads of some pods or ReplicaSets, each once."""
     workloads = (workload_of(records, obj, at_s) for obj in objects)
     return list({key_of(workload): workload for workload in workloads}.values())
 
 
-def explain_workload(
+def workload_named(
     records: Records,
     namespace: str,
     name: str,
     at_s: float,
     resources: Iterable[str] = WORKLOAD_RESOURCES,
+) -> Object:
+    """Return the first workload with a name, or else a deleted one; empty if there was none."""
+    keys = [(resource, namespace, name) for resource in resources]
+    present = (records.state(*key, at_s) for key in keys)
+    deleted = (records.last_state(key, at_s) for key in keys)
+    return next(filter(None, (*present, *deleted)), {})
+
+
+def explain_shortages(
+    records: Records,
+    objects: Iterable[Object],
+    at_s: float,
+    *,
     wanted: int | None = None,
+    counts_old: bool = False,
 ) -> Explanation:
-    """Explain the first workload with a name among some resources; see `Shortage`."""
-    states = (records.last_state((resource, namespace, name), at_s) for resource in resources)
-    workload = next(filter(None, states), None)
-    if workload is None:
-        return Explanation()
-    return Shortage(
-        records, workload_of(records, workload, at_s), at_s, wanted=wanted
-    ).explanation()
+    """Explain the workloads of some objects, of which empty ones are left out; see `Shortage`."""
+    return Explanation.merged(
+        Shortage(records, workload, at_s, wanted=wanted, counts_old=counts_old).explanation()
+        for workload in workloads_of(records, filter(None, objects), at_s)
+    )
 
 
 def loss_of(records: Records, life: PodLife, at_s: float) -> Cause | None:
@@ -103,13 +121,14 @@ def loss_of(records: Records, life: PodLife, at_s: float) -> Cause | None:
         return pod_deletion(records, life, life.mark)
     if node and (lost := lost_node(records, node, at_s)):
         return not_ready(records, node, at_s) or lost
-    ends = [
-        container_end(records, life, status["name"], ended_attempt(status))
-        for status in container_statuses(pod)
-        if last_end(status) and (not status.get("ready") or status.get("restartCount"))
-    ]
-    recent = (end for end in ends if (end.at_s or 0.0) >= records.seconds(life.last_ready_ns))
-    return max(recent, key=lambda end: end.at_s or 0.0, default=None)
+    ends = []
+    for status in container_statuses(pod):
+        if last_end(status) and (not status.get("ready") or status.get("restartCount")):
+            end = container_end(records, life, status["name"], ended_attempt(status))
+            is_down = not status.get("ready") and "running" not in (status.get("state") or {})
+            if is_down or (end.at_s or 0.0) >= records.seconds(life.last_ready_ns):
+                ends.append(end)
+    return max(ends, key=lambda end: end.at_s or 0.0, default=None)
 
 
 class Shortage:
@@ -118,6 +137,7 @@ class Shortage:
     Args:
         workload: a workload, or a pod without one.
         wanted: the ready pods that a goal needs; by default those of the workload's spec.
+        counts_old: whether a goal would be content with pods of an earlier template.
         is_outage: whether a Service has no pod left, so that any further one would help.
 
     Attributes:
@@ -131,58 +151,26 @@ class Shortage:
         at_s: float,
         *,
         wanted: int | None = None,
+        counts_old: bool = False,
         is_outage: bool = False,
     ) -> None:
         self._records, self._at_s, self._key = records, at_s, key_of(workload)
         self._workload = records.last_state(self._key, at_s) or workload
-        self._wanted, self._is_outage = wanted, is_outage
+        self._wanted, self._counts_old, self._is_outage = wanted, counts_old, is_outage
         self._kind, self._name = kind_of(workload), of_object(workload)
-        self.lives = [
-            life
-            for life in lives_in(records, namespace_of(workload), at_s)
-            if key_of(workload_of(records, life.last, at_s)) == self._key
-        ]
-        self._break, self._rollout, self._whole_since_s = self._find_break()
-
-    def _find_break(self) -> tuple[Change | None, Change | None, float]:
-        """Follow the workload through time.
-
-        Returns:
-            The change since which it has lacked ready pods of its present template; the latest
-            change of the template, if that is not rolled out; and since when it has been whole
-            again, or infinity.
-        """
-        own = [*self._records.past(*self._key, self._at_s)] if self._kind != "Pod" else []
-        changes = [*own, *(change for life in self.lives for change in life.changes)]
-        current: set[str] = set()
-        ready: set[str] = set()
-        desired, most, whole_since_s = 1, 1, inf
-        broken = rollout = None
-        for change in sorted(changes, key=lambda change: change.revision):
-            obj = change.after or change.before or {}
-            if change.resource == "pods":
-                if change.before is None:
-                    current.add(uid_of(obj))
-                ready.discard(uid_of(obj))
-                if change.after and is_ready(obj) and uid_of(obj) in current:
-                    ready.add(uid_of(obj))
-            else:
-                desired = field(obj, "spec", "replicas", default=0)
-                template = field(obj, "spec", "template")
-                if change.before and field(change.before, "spec", "template") != template:
-                    current, ready, rollout = set(), set(), change
-            # DaemonSets and Jobs have no replicas, and need as many pods as they have had.
-            most = max(most, len(ready))
-            has_replicas = "replicas" in (self._workload.get("spec") or ())
-            is_whole = len(ready) >= max(1, self._wanted or (desired if has_replicas else most))
-            if is_whole and self._kind != "Job":
-                whole_since_s, rollout = (
-                    min(whole_since_s, self._records.seconds(change.at_ns)),
-                    None,
-                )
-            elif whole_since_s < inf or broken is None:
-                broken, whole_since_s = change, inf
-        return broken, rollout, whole_since_s
+        if self._kind == "Pod":
+            self.lives = lives_of(records, *self._key[1:], at_s)
+        else:
+            self.lives = [
+                life
+                for life in lives_in(records, namespace_of(workload), at_s)
+                if key_of(workload_of(records, life.last, at_s)) == self._key
+            ]
+        self._active = [life for life in self.lives if life.exists and not is_terminal(life.last)]
+        if wanted is None and self._kind == "DaemonSet":
+            nodes = other_nodes(records, self._workload["spec"]["template"], (), at_s)
+            wanted = len({*nodes, *(life.node for life in self._active if life.node)})
+        self._readiness = Readiness(records, self._workload, self.lives, at_s, wanted)
 
     def explanation(self) -> Explanation:
         """Return what the workload has lost, and what keeps it from getting that back."""
@@ -195,21 +183,31 @@ class Shortage:
             blocker = Cause(None, f"{self._name} no longer exists", "etcd")
             return Explanation.of(filter(None, [absence(records, self._key, at_s)]), [blocker])
         stranded = [life for life in self.lives if self._is_stranded(life)]
-        blockers = [cause for life in self.lives for cause in self._blockers_of(life)]
-        if at_s - self._whole_since_s > _RECOVERED_S and not stranded:
-            refused = [*self._refused_writes()]
-            return Explanation.of((), refused)
-        blockers += [*self._refused_writes(), *self._own_blockers()]
-        if not blockers:
-            text = f"the controllers do not act on {self._name}"
-            troubles = master_troubles(records, at_s, at_s, _CONTROLLERS)
-            blockers = [Cause(None, text, "etcd", trouble) for trouble in troubles]
+        if self._readiness.has_recovered and not stranded:
+            return Explanation.of((), self._refused_evictions())
         triggers = self._triggers(stranded)
+        blockers = [cause for life in self.lives for cause in self._blockers_of(life)]
+        blockers += [*self._own_blockers(), *self._rollout_blockers(), *self._job_limits(triggers)]
+        blockers = blockers or self._delays()
         if self._is_outage:
             blockers += self._lack_of_spares(
                 stranded, advise=self._would_spare_help(triggers, blockers)
             )
+        elif self._is_rolled_too_fast(triggers) and self._would_spare_help(triggers, blockers):
+            text = "stops pods before new ones are ready"
+            blockers.append(self._setting(text, ("strategy",), _SURGE))
         return Explanation.of(triggers, blockers)
+
+    def _is_rolled_too_fast(self, triggers: list[Cause]) -> bool:
+        """Return whether a goal lacks only the pods that a Deployment's rollout has stopped."""
+        readiness, spec = self._readiness, self._workload.get("spec")
+        if not self._counts_old or self._kind != "Deployment" or readiness.rollout is None:
+            return False
+        if field(spec, "strategy", "rollingUpdate", "maxUnavailable") in {0, "0%"}:
+            return False
+        origin, lost = write(self._records, readiness.rollout).origin, readiness.lost
+        has_stopped = any(life.mark and uid_of(life.last) in lost for life in self.lives)
+        return has_stopped and all(trigger.origin == origin for trigger in triggers)
 
     def _would_spare_help(self, triggers: list[Cause], blockers: list[Cause]) -> bool:
         """Return whether the pods only need time, after a loss that would have spared another."""
@@ -228,28 +226,29 @@ class Shortage:
     # -- triggers ----------------------------------------------------------------------------
 
     def _triggers(self, stranded: list[PodLife]) -> list[Cause]:
-        records, broken = self._records, self._break
-        since = (
-            broken.revision if broken and self._whole_since_s + _RECOVERED_S >= self._at_s else inf
-        )
-        losses = []
-        for life in self.lives:
-            was_lost = any(
-                change.revision >= since
-                and not is_ready(change.after or {})
-                and (is_ready(change.before or {}) or is_terminal(change.after or {}))
-                and not is_being_deleted(change.before or {})
-                for change in life.changes
-            )
-            if was_lost or life in stranded:
-                losses.append(loss_of(records, life, self._at_s) or self._unreadiness(life))
-        changes = [one for one in (broken, self._rollout) if one and one.revision >= since]
-        writes = [write(records, one) for one in changes if one.resource != "pods" and one.after]
-        # What the scenario has not brought about is a blocker, such as a probe that kills.
-        causes = [cause for cause in (*losses, *writes) if cause and (cause.origin or cause.at_s)]
-        causes = [cause for cause in causes if cause.origin or cause not in writes]
+        """Return the losses that the workload has not made up for, and the changes by steps."""
+        records, readiness = self._records, self._readiness
+        uids = readiness.lost | {uid_of(life.last) for life in stranded}
+        losses = [
+            loss_of(records, life, self._at_s) or self._unreadiness(life)
+            for life in self.lives
+            if uid_of(life.last) in uids and not self._is_ended_by_its_job(life)
+        ]
+        changes = () if readiness.has_recovered else (readiness.onset, readiness.rollout)
+        own = (one for one in changes if one and one.after and one.resource != "pods")
+        writes = [write(records, change) for change in own]
+        causes = [*filter(None, losses), *(cause for cause in writes if cause.origin)]
         within = {link for cause in causes for link in cause.chain[:-1]}
         return [cause for cause in dict.fromkeys(causes) if cause not in within]
+
+    def _is_ended_by_its_job(self, life: PodLife) -> bool:
+        """Return whether a pod has only completed, or was deleted because its Job had stopped."""
+        if self._kind not in {"Job", "CronJob"}:
+            return False
+        if life.mark is None:
+            return bool(field(life.last, "status", "phase") == "Succeeded")
+        author = self._records.author(life.mark)
+        return not life.has_failed and author is not None and author.user == _JOB_CONTROLLER
 
     def _unreadiness(self, life: PodLife) -> Cause | None:
         """Return the step or fault for which a pod with running containers is not ready."""
@@ -280,7 +279,7 @@ class Shortage:
             return [not_replaced(self._records, life, self._at_s)]
         return [] if is_ready(pod) else states_of(self._records, pod, self._at_s)
 
-    def _refused_writes(self) -> Iterator[Cause]:
+    def _refused_evictions(self) -> Iterator[Cause]:
         """Yield the evictions of the workload's pods that are still refused."""
         for life in self.lives:
             if life.exists and life.mark is None:
@@ -293,32 +292,73 @@ class Shortage:
     def _own_blockers(self) -> Iterator[Cause]:
         """Yield what keeps the workload's controller from creating or replacing pods."""
         records, at_s, spec = self._records, self._at_s, self._workload.get("spec") or {}
-        has_pods = any(life.exists and not is_terminal(life.last) for life in self.lives)
         if cause := not_created(records, self._key[1], self._key[2], at_s):
             yield cause
         if spec.get("replicas", inf) < (self._wanted or 1):
             yield self._too_few_replicas(spec["replicas"])
         if spec.get("suspend"):
             yield self._setting("is suspended", ("suspend",), "remove it")
-        if self._rollout is not None and spec.get("paused"):
-            yield self._setting("is paused", ("paused",), "remove it")
-        update = spec.get("updateStrategy") or {}
-        is_partial = update.get("type") == "OnDelete" or field(update, "rollingUpdate", "partition")
-        if self._rollout is not None and is_partial:
-            advice = "use RollingUpdate without a partition"
-            yield self._setting("keeps old pods in a rollout", ("updateStrategy",), advice)
-        if self._kind == "Job":
-            for event in records.events("Job", self._key[1], self._key[2]):
-                if event.reason in _JOB_LIMITS and event.at_s <= at_s:
-                    path = (_JOB_LIMITS[event.reason],)
-                    yield self._setting(f"has given up: {event.message}", path, "allow for more")
-        elif self._kind == "Pod" and not has_pods:
-            yield Cause(None, f"{self._name} has no controller that replaces it", "etcd")
+        if self._active:
+            return
+        if self._kind == "Pod":
+            text = f"{self._name} has no controller that replaces it"
+            if owner := owner_of_controller(self._workload):
+                text = f"{owner['kind']} {owner['name']} has not replaced {self._name}"
+            yield Cause(None, text, "etcd")
         elif self._kind == "DaemonSet" and not other_nodes(records, spec["template"], (), at_s):
             is_chosen = spec["template"]["spec"].keys() & {"nodeSelector", "affinity"}
             choice = node_choice(spec["template"]) if is_chosen else ("spec", "tolerations")
-            if not has_pods:
-                yield self._setting("fits no node", ("template", *choice), "let it fit one")
+            yield self._setting("fits no node", ("template", *choice), "let it fit one")
+
+    def _rollout_blockers(self) -> Iterator[Cause]:
+        """Yield the settings that keep pods of an earlier template."""
+        if self._readiness.rollout is None:
+            return
+        spec = self._workload["spec"]
+        if spec.get("paused"):
+            yield self._setting("is paused", ("paused",), "remove it")
+        update = spec.get("updateStrategy") or {}
+        if update.get("type") == "OnDelete" or field(update, "rollingUpdate", "partition"):
+            advice = "use RollingUpdate without a partition"
+            yield self._setting("keeps old pods in a rollout", ("updateStrategy",), advice)
+        elif spec.get("podManagementPolicy") == "OrderedReady":
+            for life in self._active:
+                was_ready = any(is_ready(change.after or {}) for change in life.changes)
+                if self._readiness.is_outdated(life.last) and not (was_ready or life.mark):
+                    text = f"does not update pod {life.called} before that is ready"
+                    advice = "use Parallel, or delete that pod"
+                    yield self._setting(text, ("podManagementPolicy",), advice)
+
+    def _job_limits(self, triggers: list[Cause]) -> Iterator[Cause]:
+        """Yield why a Job has given up, or the latest one of a CronJob."""
+        name = self._key[2]
+        job_spec: Keys = ()
+        if self._kind == "CronJob" and self.lives:
+            name = (owner_of_controller(self.lives[-1].last) or {}).get("name", "")
+            job_spec = ("jobTemplate", "spec")
+        elif self._kind != "Job":
+            return
+        for event in self._records.events("Job", self._key[1], name):
+            if event.reason in _JOB_LIMITS and event.at_s <= self._at_s:
+                # Pods that fail because of their own fields would do so in each further attempt.
+                is_futile = event.reason != "DeadlineExceeded" and Explanation((*triggers,)).edits
+                path, advice = (*job_spec, _JOB_LIMITS[event.reason]), "allow for more"
+                text = f"has given up: {event.message}"
+                yield self._setting(text, path, "" if is_futile else advice)
+
+    def _delays(self) -> list[Cause]:
+        """Return what the workload waits for, if neither its pods nor its spec have a problem."""
+        records, at_s = self._records, self._at_s
+        if troubles := master_troubles(records, at_s, at_s, _CONTROLLERS):
+            text = f"the controllers do not act on {self._name}"
+            return [Cause(None, text, "etcd", trouble) for trouble in troubles]
+        if self._kind == "Job":
+            return [_still_running(records, life, at_s) for life in self._active if not life.mark]
+        wait_s = field(self._workload, "spec", "minReadySeconds")
+        if wait_s and self._readiness.rollout is not None:
+            text = f"waits for {wait_s} s after a new pod has become ready"
+            return [self._setting(text, ("minReadySeconds",), "shorten it")]
+        return []
 
     def _too_few_replicas(self, replicas: int) -> Cause:
         autoscaler = autoscaler_of(self._records, self._workload, self._at_s)
@@ -334,11 +374,11 @@ class Shortage:
         """Yield why no other pod has taken over the calls."""
         records, spec = self._records, self._workload.get("spec") or {}
         replicas = spec.get("replicas", 0)
-        if self._rollout is not None and not stranded:
+        if self._readiness.rollout is not None and not stranded:
             most = field(spec, "strategy", "rollingUpdate", "maxUnavailable", default=0)
             is_all = most == "100%" or (isinstance(most, int) and most >= replicas > 0)
             if is_all or field(spec, "strategy", "type") == "Recreate":
-                advice = "use RollingUpdate with maxUnavailable: 0" if advise else ""
+                advice = _SURGE if advise else ""
                 yield self._setting(
                     "stops all its pods before it starts a new one", ("strategy",), advice
                 )
@@ -355,6 +395,14 @@ class Shortage:
             path = ("template", "spec", "topologySpreadConstraints")
             advice = "spread them over nodes" if advise else ""
             yield self._setting(f"has all its pods on node {nodes[0]}", path, advice)
+
+
+def _still_running(records: Records, life: PodLife, at_s: float) -> Cause:
+    """Return that a pod of a Job has not completed, with the time that it takes."""
+    names = (container["name"] for container in life.last["spec"]["containers"])
+    spans = (behaviour(records, life.last, name, "run-seconds", at_s) for name in names)
+    text = f"pod {life.called} is still running"
+    return Cause(None, text, "status of the pod", next(filter(None, spans), None))
 
 
 def other_nodes(records: Records, pod: Object, but: Iterable[str], at_s: float) -> list[str]:

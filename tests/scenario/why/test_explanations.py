@@ -167,6 +167,64 @@ def later(*objects):
     return Apply(objects, at_s=3)
 
 
+def broken(replicas=1, make=deployment):
+    """Return a second version of `web`, whose pods never start."""
+    container = {"imagePullPolicy": "Never", "image": "web:2"}
+    return web(replicas, make, behaviour={"pull-seconds": 1}, container=container)
+
+
+def with_sidecar(workload, **container):
+    template = workload["spec"]["template"]
+    containers = [*template["spec"]["containers"], {"name": "side", "image": "side:1", **container}]
+    return with_spec(workload, template=with_spec(template, containers=containers))
+
+
+def sidecar(image):
+    return {"initContainers": [{"name": "side", "image": image, "restartPolicy": "Always"}]}
+
+
+def quota(pods):
+    return other("ResourceQuota", "q", spec={"hard": {"pods": str(pods)}})
+
+
+def asked_why(predicate, *parts):
+    """Ask what ``kactors why web`` says after a goal has failed."""
+
+    def question(run, _):
+        return [lines_of(run.explanation_for("web"))]
+
+    return asked(question, *parts, Always("goal", predicate), until=14)
+
+
+APART = {"affinity": {"podAntiAffinity": {REQUIRED: [OF_WEB]}}}
+KILLS = KillContainers("default/app=web?count=1", start=At(20), end=For(99))
+KILLED = (
+    "Trigger: the fault KillContainers(...) began",
+    "Trigger: container web of pod web-* was killed...",
+    "Blocker: pod web-* is running and not ready: CrashLoopBackOff: ...",
+    "Blocker: because container web of pod web-* was killed",
+)
+APPLIED = (
+    "Trigger: the step Apply * web began",
+    "Trigger: kubernetes-admin changed ... of * web",
+)
+NEVER_PULLED = (
+    "Blocker: pod web-* is pending: ErrImageNeverPull: ...",
+    "Blocker: because kubernetes-admin changed ... of * web",
+)
+PULL_IT = "Change: *.imagePullPolicy of * web: let the kubelet pull the image"
+MORE_ROOM = "Change: spec.hard of ResourceQuota q: leave room for the pods, also during a rollout"
+LONG_SECRET = "hunter2-" * 10
+FAILING = pod_template("work", behaviour={"run-seconds": 1, "exit-code": 1}, restartPolicy="Never")
+LATE_JOB = job("work", 1, seconds=30, activeDeadlineSeconds=5)
+OF_OPERATOR = {
+    "apiVersion": "x.io/v1",
+    "kind": "Db",
+    "name": "main",
+    "uid": "u",
+    "controller": True,
+}
+
 LOST_NODES = {
     "the only replica": (
         unserved(web(**PREFERS_N1), Crash("n1", start=At(5)), after=65),
@@ -1178,6 +1236,201 @@ WORKLOADS = {
         "Trigger: kube-scheduler on m1 was stopped",
     ),
 }
+HISTORIES = {
+    "rolled back long before": (
+        unready(web(2), later(broken(2)), Apply(web(2), at_s=8), KILLS, after=25),
+        *KILLED,
+    ),
+    "scaled down after the loss": (
+        unready(
+            web(3),
+            KillContainers("default/app=web", start=At(8), end=For(99)),
+            Scale("web", replicas=2, at_s=12),
+            after=18,
+        ),
+        *KILLED,
+    ),
+    "beside a drain that is refused": (
+        unready(web(2, **APART), disruption_budget("web", 2), Drain("n1", at_s=5), KILLS, after=25),
+        *KILLED,
+    ),
+    "never whole, and its lost pods replaced": (
+        unready(web(3, **APART), PODS, after=20),
+        "Blocker: pod web-* is pending: ...",
+        "Blocker: because on n1 and n2: node(s) didn't match pod anti-affinity rules",
+        "Change: *.podAntiAffinity of Deployment web: make it a preference, or add nodes",
+    ),
+    "scaled down in a stuck rollout": (
+        not_rolled_out(web(3), Apply(broken(3), at_s=5), Scale("web", replicas=2, at_s=9)),
+        *APPLIED,
+        *NEVER_PULLED,
+        PULL_IT,
+    ),
+    "an old pod replaced in a paused rollout": (
+        not_rolled_out(
+            web(),
+            Patch("web", patch={"spec": {"paused": True}}, at_s=3),
+            rollout(),
+            DeletePods("default/app=web", start=At(7)),
+            after=15,
+        ),
+        *WORKLOADS["paused"][1:],
+    ),
+    "a StatefulSet that does not roll back": (
+        unready(
+            web(2, stateful_set),
+            Apply(broken(2, stateful_set), at_s=5),
+            Apply(web(2, stateful_set), at_s=12),
+            after=20,
+        ),
+        *APPLIED,
+        "Trigger: the StatefulSet controller deleted pod web-1",
+        *NEVER_PULLED,
+        "Blocker: StatefulSet web does not update pod web-1 before that is ready",
+        PULL_IT,
+        "Change: spec.podManagementPolicy of StatefulSet web: use Parallel, or delete that pod",
+    ),
+    "a slow rollout": (
+        not_rolled_out(with_spec(web(3), minReadySeconds=60), rollout(), after=15),
+        "Trigger: the step SetImage web began",
+        "Trigger: kubernetes-admin changed ... of Deployment web",
+        "Blocker: Deployment web waits for 60 s after a new pod has become ready",
+        "Change: spec.minReadySeconds of Deployment web: shorten it",
+    ),
+    "too few ready in a rollout": (
+        unready(web(4), rollout(**{"pull-seconds": 30})),
+        "Trigger: the step SetImage web began",
+        "Trigger: kubernetes-admin changed ... of Deployment web",
+        "Trigger: the Deployment controller changed spec.replicas from 4 to 3 of ReplicaSet web-*",
+        "Trigger: the ReplicaSet controller deleted pod web-*",
+        'Blocker: pod web-* is pending: Pulling image "web:2", 2 times in all',
+        "Blocker: because container web has the behaviour pull-seconds: 30",
+        "Blocker: because kubernetes-admin changed ... of Deployment web",
+        "Blocker: Deployment web stops pods before new ones are ready",
+        "Change: spec.strategy of Deployment web: use RollingUpdate with maxUnavailable: 0",
+    ),
+    "a Secret in a long argument": (
+        not_rolled_out(
+            other("Secret", "token", stringData={"key": LONG_SECRET}),
+            web(),
+            later(web(container={"args": [LONG_SECRET]}, schedulerName="none")),
+        ),
+        "Trigger: the step Apply Deployment web began",
+        "Trigger: kubernetes-admin changed *.args from nothing to ['<redacted key>'] and ...",
+        "Blocker: pod web-* is pending: no scheduler has looked at it yet",
+        "Blocker: because kubernetes-admin changed ...",
+        "Change: *.schedulerName of Deployment web: name a scheduler that the cluster has",
+    ),
+    "asked why after restarts": (
+        asked_why(
+            Restarts("web"),
+            web(2),
+            DeletePods("default/app=web?count=1", start=At(3)),
+            attrs.evolve(KILLS, start=At(10), end=For(1)),
+        ),
+        *KILLED[:2],
+    ),
+    "a finalizer": (
+        asked_why(
+            Running("db", 0),
+            pod("web") | {"metadata": {"name": "web", "finalizers": ["example.com/keep"]}},
+            delete("web"),
+        ),
+        "Trigger: the step Delete web began",
+        "Trigger: kubernetes-admin deleted pod web",
+        "Blocker: pod web is being deleted",
+        "Change: metadata.finalizers of pod web: remove it, or run its controller",
+    ),
+    "a new image for a sidecar": (
+        failure(
+            Restarts("db"),
+            pod(**sidecar("side:1")),
+            Patch("db", kind="pods", patch={"spec": sidecar("side:2")}, at_s=6),
+            after=0,
+            until=25,
+        ),
+        "...the kubelet stopped container side of pod db, as its image was changed",
+    ),
+}
+KINDS = {
+    "fewer replicas than have to run": (
+        failure(Running("web", 3), web(2)),
+        "Blocker: Deployment web has 2 replicas",
+        "Change: spec.replicas of Deployment web: raise it",
+    ),
+    "a large second container": (
+        unready(with_sidecar(web(container=requests("100m")), **requests("300"))),
+        "Blocker: pod web-* is pending: 0/2 nodes are available: 2 Insufficient cpu",
+        "Blocker: because on n1 and n2: Insufficient cpu",
+        "Change: *.containers[1].resources.requests of Deployment web: request less, or add nodes",
+    ),
+    "a StatefulSet in the place of a Deployment": (
+        unready(
+            web(), delete("web", "deployments", at_s=3), Apply(broken(1, stateful_set), at_s=6)
+        ),
+        "Trigger: the step Apply StatefulSet web began",
+        "Trigger: kubernetes-admin created StatefulSet web",
+        NEVER_PULLED[0],
+        "Blocker: because the step Apply StatefulSet web began",
+        PULL_IT,
+    ),
+    "a DaemonSet with room for one pod": (
+        unready(quota(1), daemon_set("web"), after=15),
+        "Blocker: DaemonSet web could not create a pod: ... exceeded quota: ...",
+        MORE_ROOM,
+    ),
+    "a ReplicationController without room": (
+        failure(
+            Running("web", 1),
+            quota(0),
+            other("ReplicationController", "web", spec={"template": pod_template("web")}),
+        ),
+        "Blocker: ReplicationController web could not create a pod: ... exceeded quota: ...",
+        MORE_ROOM,
+    ),
+    "a pod of an operator": (
+        failure(
+            Running("db", 1),
+            pod() | {"metadata": {"name": "db", "ownerReferences": [OF_OPERATOR]}},
+            delete("db"),
+        ),
+        "Trigger: the step Delete db began",
+        "Trigger: kubernetes-admin deleted pod db",
+        "Blocker: Db main has not replaced pod db",
+    ),
+    "a Job with some completions": (
+        failure(Completed("work"), job("work", 6, parallelism=1, seconds=3), after=15),
+        "Blocker: pod work-* is still running",
+        "Blocker: because container work has the behaviour run-seconds: 3",
+    ),
+    "a Job that always fails": (
+        failure(
+            Completed("work"), with_spec(job("work", 1), backoffLimit=0, template=FAILING), after=15
+        ),
+        "Trigger: container work has the behaviour exit-code: 1",
+        "Trigger: container work of pod work-* ended with Error, exit code 1",
+        "Blocker: Job work has given up: Job has reached the specified backoff limit",
+        "Change: *exit-code] of Job work: fix the program that this behaviour stands for, ...",
+    ),
+    "a Job out of time while it runs": (
+        failure(Completed("work"), with_spec(LATE_JOB, activeDeadlineSeconds=15), after=20),
+        *WORKLOADS["Job out of time"][1:],
+    ),
+    "a CronJob out of time": (
+        failure(
+            Running("nightly", 1),
+            other(
+                "CronJob",
+                "nightly",
+                "batch/v1",
+                spec={"schedule": "* * * * *", "jobTemplate": {"spec": LATE_JOB["spec"]}},
+            ),
+            after=80,
+        ),
+        "Blocker: CronJob nightly has given up: Job was active longer than specified deadline",
+        "Change: spec.jobTemplate.spec.activeDeadlineSeconds of CronJob nightly: allow for more",
+    ),
+}
 CALLS = {
     "ingress policy": (
         unserved(web(**ON_N1), later(policy(policyTypes=["Ingress"]))),
@@ -1357,6 +1610,8 @@ FAILURES = {
         ("refusal", REFUSALS),
         ("container", CONTAINERS),
         ("workload", WORKLOADS),
+        ("history", HISTORIES),
+        ("kind", KINDS),
         ("call", CALLS),
     ]
     for name, row in rows.items()

@@ -3,7 +3,7 @@
 import pytest
 
 from kactors.scenario.runner.ground_truth import Change
-from kactors.scenario.why.pods import troubled
+from kactors.scenario.why.pods import lives_named, troubled
 from kactors.scenario.why.records import Records
 from kactors.scenario.why.unready import reason_of, states_of
 
@@ -112,6 +112,22 @@ def test_an_image_that_does_not_fit_on_the_disk_need_not_be_pushed(story):
     pulling = story.status()
     story.event("Failed", 'Failed to pull image "web:1": no space left on device')
     assert states_of(story.records, pulling)[0].edits == ()
+
+
+def test_a_volume_called_images_does_not_make_the_image_a_cause(story):
+    starting = story.status()
+    story.event("FailedMount", 'MountVolume.SetUp failed for volume "images": no such path')
+    assert states_of(story.records, starting)[0].edits == ()
+
+
+def test_a_workload_without_pods_does_not_get_those_that_begin_with_its_name(story):
+    story.records.changed(
+        Change(0, 0, "pods", "default", "db-x", None, {"metadata": {"name": "db-x"}})
+    )
+    assert len(lives_named(story.records, "db")) == 1
+    deployment = {"kind": "Deployment", "metadata": {"name": "db"}}
+    story.records.changed(Change(0, 0, "deployments", "default", "db", None, deployment))
+    assert lives_named(story.records, "db") == []
 
 
 def test_restarts_count_towards_the_limit_of_explanations(story):
