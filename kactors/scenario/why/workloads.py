@@ -200,7 +200,7 @@ class Shortage:
 
     def _is_rolled_too_fast(self, triggers: list[Cause]) -> bool:
         """Return whether a goal lacks only the pods that a Deployment's rollout has stopped."""
-        readiness, spec = self._readiness, self._workload.get("spec")
+        readiness, spec = self._readiness, self._workload.get("spec") or {}
         if not self._counts_old or self._kind != "Deployment" or readiness.rollout is None:
             return False
         if field(spec, "strategy", "rollingUpdate", "maxUnavailable") in {0, "0%"}:
