@@ -31,7 +31,8 @@ def test_the_answer_leads_from_the_fault_to_the_pods(scenario: Path) -> None:
     done = _call("why", scenario, "web", "--seed", 3)
     assert done.exit_code == 0, done.output
     assert done.stdout.count("was restarted at") == 2
-    assert "as host n1 had been down\n      2.0 s  the fault Bounce('n1') began" in done.stdout
+    assert f"Trigger:   2.0 s  the fault Bounce('n1') began ({scenario}:" in done.stdout
+    assert "was lost with its host (2 in all)" in done.stdout
 
 
 def test_a_run_and_its_replay_answer_as_well(scenario: Path) -> None:

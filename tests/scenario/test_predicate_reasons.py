@@ -127,7 +127,7 @@ SERVED, FAILED = CallOutcome.SERVED, CallOutcome.TIMED_OUT
     ("predicate", "calls", "missing"),
     [
         (Served("web", 0.5), [(1, SERVED), (2, FAILED)], ""),
-        (Served("web"), [(1, SERVED), (2, FAILED)], "the latest, from n1: timed out"),
+        (Served("web"), [(1, SERVED), (2, FAILED)], "1 of 2 calls of web were not served"),
         (FasterThan("web", 1), [(1, SERVED)], ""),
         (FasterThan("web", 1), [(2, SERVED)], "web, 1 took up to 2 s; 99%"),
         (

@@ -1,7 +1,5 @@
 """A violation has the id of the first thing that was awaited, and the latest explanations."""
 
-from unittest.mock import Mock
-
 import pytest
 
 from kactors.evidence.acceptance import Acceptance
@@ -9,6 +7,8 @@ from kactors.scenario import Scenario, Topology
 from kactors.scenario.runner.convergence import Awaited
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.run import Options, prepare
+from kactors.scenario.why.explanation import Cause, Explanation
+from kactors.scenario.why.nodes import OVERLOAD_REMEDIES
 
 TOPOLOGY = Topology.of(masters=1, nodes=0, dns_replicas=0, detail="fast")
 
@@ -45,10 +45,12 @@ def test_the_latest_pod_of_a_name_and_the_latest_overload_are_explained(environm
     module = type(environment).object_to.__module__
     monkeypatch.setattr(f"{module}.pods_named", lambda *_: [("default", "web")])
     monkeypatch.setattr(f"{module}.explain", lambda *_: ["old", "new"])
-    monkeypatch.setattr(f"{module}.overload_causes", lambda *_: [Mock(source=0), Mock(source=1)])
-    monkeypatch.setattr(f"{module}.REMEDIES", ["earlier remedy", "later remedy"])
+    monkeypatch.setattr(f"{module}.lives_of", lambda *_: [None])
+    monkeypatch.setattr(f"{module}.explain_pods", lambda *_: Explanation())
+    overloads = [Cause(0, "m1 was busy", "cpu"), Cause(0, "m1 was full", "memory")]
+    monkeypatch.setattr(f"{module}.overloads", lambda *_: overloads)
 
     environment.object_to(Violation("jobs", "jobs: late", "it is late", 0))
 
     pod, overload = environment.violations[0].why
-    assert (pod, overload.remedy) == ("new", "later remedy")
+    assert (pod, overload.remedy) == ("new", OVERLOAD_REMEDIES["memory"])

@@ -45,7 +45,7 @@ class Served(Predicate):
     least: int = attrs.field(default=1, kw_only=True)
 
     def missing(self, view: View) -> str:
-        """Describe the calls that were not served, with the outcome of the latest one."""
+        """Describe the calls that were not served."""
         traffic = view.traffic.get(self.service)
         if traffic is None:
             return f"no client calls {self.service}: add Calls({self.service!r}) to the scenario"
@@ -63,11 +63,7 @@ class Served(Predicate):
         lost = [call for call in calls if call.outcome is not CallOutcome.SERVED]
         if not lost or (len(calls) - len(lost)) / len(calls) >= self.share:
             return ""
-        last = lost[0]
-        return (
-            f"{len(lost)} of {len(calls)} calls of {self.service} were not served; the latest, "
-            f"from {last.source}: {last.outcome.value}"
-        )
+        return f"{len(lost)} of {len(calls)} calls of {self.service} were not served"
 
     def unmatched(self, view: View) -> str:
         """Describe a Service that no client calls."""

@@ -85,6 +85,17 @@ def _seconds(value: float) -> str:
     return f"{round(value, 1) + 0:g} s"
 
 
+def goal_timings(outcome: Outcome) -> list[str]:
+    """Return `goal_timing` of each goal; a failed one is counted from its cause, if it has one."""
+    disturbances = disturbances_of(outcome.timeline)
+    causes = {
+        violation.goal: [*filter(None, [_cause_of(violation, disturbances)])]
+        for violation in outcome.violations
+        if violation.explanation
+    }
+    return [goal_timing(goal, causes.get(goal.name, disturbances)) for goal in outcome.goals]
+
+
 def goal_timing(goal: GoalOutcome, disturbances: Sequence[Disturbance]) -> str:
     """Return when a goal really became true or was broken, counted from the fault or step."""
     if not goal.judged or goal.at_s is None:

@@ -7,9 +7,8 @@ from typing import Final
 from kactors.plain_text import counted
 from kactors.scenario.report.answer import (
     FindingGroup,
-    disturbances_of,
     findings_of,
-    goal_timing,
+    goal_timings,
     workloads_of,
 )
 from kactors.scenario.report.availability import availability_table
@@ -34,13 +33,13 @@ def summary_tables(outcome: Outcome) -> str:
 
 
 def _goals(outcome: Outcome) -> str:
-    disturbances = disturbances_of(outcome.timeline)
+    timings = goal_timings(outcome)
     rows = [
         tag("th", escape(goal.name), scope="row")
         + tag("td", mark, class_=f"result {look}")
-        + tag("td", escape(goal_timing(goal, disturbances)))
+        + tag("td", escape(timing))
         for standing, (mark, look) in _RESULTS.items()
-        for goal in outcome.goals
+        for goal, timing in zip(outcome.goals, timings, strict=True)
         if goal.standing == standing
     ]
     return table(("goal", "result", "when"), rows)

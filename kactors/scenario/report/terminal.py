@@ -8,7 +8,7 @@ from kactors.checking.availability import Availability
 from kactors.evidence.verdict import Judgement, accept_line
 from kactors.faults.injector import Counts
 from kactors.plain_text import counted
-from kactors.scenario.report.answer import answer_of, disturbances_of, findings_of, goal_timing
+from kactors.scenario.report.answer import answer_of, findings_of, goal_timings
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.why.pods import fate_lines
 from kactors.search.campaign import Campaign
@@ -50,10 +50,9 @@ def _table_lines(outcome: Outcome) -> Iterator[str]:
     """Yield the tables of availability and of goals."""
     rows = outcome.timeline.availability
     yield from availability_lines([attrs.evolve(row, problems={}) for row in rows])
-    disturbances = disturbances_of(outcome.timeline)
     width = max((len(goal.name) for goal in outcome.goals if goal.at_s is not None), default=0)
-    for goal in outcome.goals:
-        yield f"{goal.standing:>10}  {goal.name:<{width}}  {goal_timing(goal, disturbances)}"
+    for goal, timing in zip(outcome.goals, goal_timings(outcome), strict=True):
+        yield f"{goal.standing:>10}  {goal.name:<{width}}  {timing}"
     for step in outcome.timeline.steps:
         if step.may_fail and not step.done:
             yield f"{'failed':>10}  {step.summary}, as it may: {step.problem}"

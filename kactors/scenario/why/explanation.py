@@ -268,7 +268,7 @@ def _deed(cause: Cause) -> Cause:
 
 
 def _row(link: Cause, depth: int = 0) -> Row:
-    count = f", {link.count} times in all" if link.count > 1 else ""
+    count = f" ({link.count} in all)" if link.count > 1 else ""
     return Row(
         link.at_s,
         f"because {link.text}{count}" if depth else link.text + count,

@@ -17,6 +17,7 @@ from kactors.actors import Actor
 from kactors.api.codec import decode
 from kactors.api.meta import generation_of, get_condition, is_being_deleted, labels_of, uid_of
 from kactors.api.objects import Object, field
+from kactors.api.pods import all_containers
 from kactors.api.redaction import Redactor
 from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.apiserver.authentication.user import User
@@ -230,7 +231,7 @@ def _state(resource: str, obj: Object) -> object:
             field(obj, "spec", "nodeName"),
             is_being_deleted(obj),
             labels_of(obj),
-            [container.get("image") for container in field(obj, "spec", "containers", default=())],
+            [container.get("image") for container in all_containers(obj)],
             [status.get("phase"), status.get("reason")],
             [
                 [condition.get(key) for key in ("type", "status", "reason", "message")]

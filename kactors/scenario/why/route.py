@@ -46,10 +46,11 @@ from kactors.scenario.why.objects import (
     selects,
     workload_of,
 )
+from kactors.scenario.why.readiness import is_ready
 from kactors.scenario.why.records import FaultPeriod, Records
 from kactors.scenario.why.settings import behaviour, by_field, container_path
 from kactors.scenario.why.unready import states_of
-from kactors.scenario.why.workloads import Shortage, is_ready, loss_of, not_replaced, workloads_of
+from kactors.scenario.why.workloads import Shortage, loss_of, not_replaced, workloads_of
 from kactors.transport.streams.sim.pod_links import LinkEnd
 
 _UNKNOWN: Final = ", for an unknown reason"

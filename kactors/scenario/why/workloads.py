@@ -51,18 +51,6 @@ from kactors.scenario.why.scheduling import claims_of, node_choice
 from kactors.scenario.why.settings import behaviour, by_field
 from kactors.scenario.why.unready import states_of
 
-__all__ = [
-    "Shortage",
-    "explain_shortages",
-    "is_ready",
-    "loss_of",
-    "node_remedy",
-    "not_replaced",
-    "refused_write",
-    "workload_named",
-    "workloads_of",
-]
-
 _CONTROLLERS: Final = "kube-controller-manager"
 _SURGE: Final = "use RollingUpdate with maxUnavailable: 0"
 _JOB_CONTROLLER: Final = "system:serviceaccount:kube-system:job-controller"

@@ -2104,10 +2104,7 @@ OTHERS = {
     "API: half of the packets lost": (api(Loss("m1", "m2", 0.5, **NOW)), ""),
     "finding: one of two faults": (
         headline(Crash("n1", start=At(5)), ClockJump("n2", 1, start=At(5.5))),
-        (
-            "After Crash n1 at 5 s: served: * of * calls of db were not served; the latest, "
-            "from n2: timed out."
-        ),
+        ("After Crash n1 at 5 s: served: * of * calls of db were not served."),
     ),
     "finding: neither of two faults": (
         headline(
@@ -2115,7 +2112,7 @@ OTHERS = {
             ClockJump("n2", 1, start=At(2)),
             db=database(behaviour={"hang-seconds": 6}),
         ),
-        "served: * of * calls of db were not served; the latest, from n2: timed out.",
+        "served: * of * calls of db were not served.",
     ),
     "finding: the only step before it": (
         two_goals(database(**NO_IMAGE)),

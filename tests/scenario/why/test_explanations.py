@@ -244,7 +244,7 @@ LOST_NODES = {
         unserved(web(**PREFERS_N1), Crash("n1", start=At(5))),
         "Trigger: the fault Crash('n1') began",
         "Trigger: host n1 was down",
-        "Trigger: pod web-* on n1 did not answer, * times in all",
+        "Trigger: pod web-* on n1 did not answer (* in all)",
         "Blocker: pod web-* stays on n1, whose loss Kubernetes has not noticed yet",
         "Blocker: because host n1 was down",
     ),
@@ -253,7 +253,7 @@ LOST_NODES = {
         "Trigger: the fault Crash('n1') began",
         "Trigger: host n1 was down",
         "Trigger: node n1 became not ready: Kubelet stopped posting node status",
-        "Blocker: pod web-* stays on the lost node n1 for 300 s, * times in all",
+        "Blocker: pod web-* stays on the lost node n1 for 300 s (* in all)",
         "Blocker: because host n1 was down",
         "Blocker: Deployment web has all its pods on node n1",
         (
@@ -1122,8 +1122,8 @@ WORKLOADS = {
             "Trigger: the Deployment controller changed spec.replicas from 2 to 0 of ReplicaSet "
             "web-*"
         ),
-        "Trigger: the ReplicaSet controller deleted pod web-*, * times in all",
-        'Blocker: pod web-* is pending: Pulling image "web:2", * times in all',
+        "Trigger: the ReplicaSet controller deleted pod web-* (* in all)",
+        'Blocker: pod web-* is pending: Pulling image "web:2" (* in all)',
         "Blocker: because container web has the behaviour pull-seconds: 30",
         "Blocker: because kubernetes-admin changed ... of Deployment web",
         "Blocker: Deployment web stops all its pods before it starts a new one",
@@ -1225,7 +1225,7 @@ WORKLOADS = {
             on=Topology.of(1, 2, detail="fast"),
         ),
         "Trigger: the fault DeletePods('kube-system/') began",
-        "Trigger: a fault deleted pod kube-system/coredns-*, * times in all",
+        "Trigger: a fault deleted pod kube-system/coredns-* (* in all)",
     ),
     "only the part that fails": (
         failure(
@@ -1435,7 +1435,7 @@ CALLS = {
     "ingress policy": (
         unserved(web(**ON_N1), later(policy(policyTypes=["Ingress"]))),
         "Trigger: the step Apply NetworkPolicy deny began",
-        "Blocker: NetworkPolicy deny forbids the call to pod web-*, * times in all",
+        "Blocker: NetworkPolicy deny forbids the call to pod web-* (* in all)",
         "Blocker: because the step Apply NetworkPolicy deny began",
         "Change: spec.ingress of NetworkPolicy deny: allow this client and port 8080",
     ),
@@ -1446,7 +1446,7 @@ CALLS = {
         ),
         "Trigger: the step Patch web began",
         "Trigger: kubernetes-admin changed spec.selector.app from web to wbe of Service web",
-        "Blocker: no address behind Service web: it selects no pod, * times in all",
+        "Blocker: no address behind Service web: it selects no pod (* in all)",
         (
             "Blocker: because kubernetes-admin changed spec.selector.app from web to wbe of "
             "Service web"
@@ -1461,7 +1461,7 @@ CALLS = {
             "spec.template.spec.containers[web].ports[0].containerPort from 8080 to 9090 of "
             "Deployment web"
         ),
-        "Blocker: pod web-* on n2 does not listen on port 8080, * times in all",
+        "Blocker: pod web-* on n2 does not listen on port 8080 (* in all)",
         (
             "Blocker: because kubernetes-admin changed "
             "spec.template.spec.containers[web].ports[0].containerPort from 8080 to 9090 of "
@@ -1476,7 +1476,7 @@ CALLS = {
         unserved(web(), rollout(**{"up-seconds": 30})),
         "Trigger: the step SetImage web began",
         "Trigger: kubernetes-admin changed ... of Deployment web",
-        "Blocker: pod web-* on n1 got calls before it listened on port 8080, * times in all",
+        "Blocker: pod web-* on n1 got calls before it listened on port 8080 (* in all)",
         "Blocker: because container web has the behaviour up-seconds: 30",
         "Blocker: because kubernetes-admin changed ... of Deployment web",
         "Change: spec.template.spec.containers[0].readinessProbe of Deployment web: add one",
@@ -1489,7 +1489,7 @@ CALLS = {
         ),
         "Trigger: the fault DeletePods('default/app=web?count=1') began",
         "Trigger: a fault deleted pod web-*",
-        "Blocker: pod web-* on n2 got calls before it listened on port 8080, * times in all",
+        "Blocker: pod web-* on n2 got calls before it listened on port 8080 (* in all)",
         "Blocker: because container web has the behaviour up-seconds: 6",
         "Blocker: Deployment web has only one replica",
         "Change: spec.replicas of Deployment web: run two on different nodes",
@@ -1528,11 +1528,10 @@ CALLS = {
             "web-*"
         ),
         "Trigger: the ReplicaSet controller deleted pod web-*",
-        "Blocker: the proxy of n2 still sent calls to the deleted pod web-*, * times in all",
+        "Blocker: the proxy of n2 still sent calls to the deleted pod web-* (* in all)",
         "Blocker: because the ReplicaSet controller deleted pod web-*",
         (
-            "Blocker: pod web-* on n2 had stopped, but the proxy of n2 still sent calls to it, "
-            "* times in all"
+            "Blocker: pod web-* on n2 had stopped, but the proxy of n2 still sent calls to it (* in all)"
         ),
         "Blocker: because the ReplicaSet controller deleted pod web-*",
         (
@@ -1545,7 +1544,7 @@ CALLS = {
         "Trigger: the fault Bounce('n1') began",
         "Trigger: host n1 was down until 11.5 s",
         "Trigger: container web of pod web-* was lost with its host",
-        "Trigger: pod web-* no longer had its address on n1, * times in all",
+        "Trigger: pod web-* no longer had its address on n1 (* in all)",
         "Blocker: pod web-* is running and not ready: containers with unready status: [web]",
         "Blocker: because container web of pod web-* was lost with its host",
     ),
@@ -1553,7 +1552,7 @@ CALLS = {
         unserved(web(**ON_N1), Drop(Messages(source="n2/*", target="n1/network"), **NOW)),
         "Trigger: the fault Drop(Messages(source='n2/*', target='n1/network')) began",
         "Trigger: messages were withheld",
-        "Trigger: pod web-* on n1 did not answer, * times in all",
+        "Trigger: pod web-* on n1 did not answer (* in all)",
     ),
     "slow": (
         failure(
@@ -1578,7 +1577,7 @@ CALLS = {
         ),
         "Trigger: the fault CloudOutage() began",
         "Trigger: the cloud failed",
-        "Trigger: Service web had no load balancer, * times in all",
+        "Trigger: Service web had no load balancer (* in all)",
     ),
     "no load balancer any more": (
         failure(
@@ -1594,7 +1593,7 @@ CALLS = {
             "Trigger: kubernetes-admin changed spec.allocateLoadBalancerNodePorts from True to "
             "nothing and spec.type from LoadBalancer to NodePort of Service web"
         ),
-        "Blocker: Service web had no load balancer, * times in all",
+        "Blocker: Service web had no load balancer (* in all)",
         (
             "Blocker: because kubernetes-admin changed spec.allocateLoadBalancerNodePorts from "
             "True to nothing and spec.type from LoadBalancer to NodePort of Service web"
