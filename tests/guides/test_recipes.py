@@ -33,14 +33,14 @@ def test_a_failure_is_explained_as_the_guide_shows_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    path = tmp_path / "lost_ledger.py"
+    path = Path("lost_ledger.py")
     path.write_text(RECIPES[FAILS], encoding="utf-8")
 
     show(load(path).scenario.run())
 
     said = GUIDE.read_text(encoding="utf-8").partition("kactors run lost_ledger.py")[2]
     explained = said.partition("...\n")[2].partition("```")[0]
-    assert len(explained.splitlines()) == 8
+    assert len(explained.splitlines()) == 7
     assert explained in capsys.readouterr().out
 
 

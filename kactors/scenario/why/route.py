@@ -432,6 +432,7 @@ class Route:
         if not any(map(is_ready, self._selected())):  # so the call would have failed anyway
             return self._no_endpoint(text)
         if lag := self._lag(deleted_s):
+            self.further = Explanation((deletion,))
             return self._link(text, lag)
         cause = self._link(text, deletion)
         if self.begin_s - deleted_s > needed_s + _PROPAGATION_S:

@@ -412,7 +412,7 @@ def not_replaced(records: Records, life: PodLife, at_s: float) -> Cause:
     if is_being_deleted(pod):
         text = f"{subject} stays until the pod garbage collector finds its node NotReady or gone"
         if remedy := node_remedy(records, node, at_s):
-            text = f"{subject} stays until its kubelet has confirmed its end: {remedy}"
+            text = f"{subject} stays until its kubelet has confirmed its end ({remedy})"
         return Cause(None, text, "etcd", lost)
     if not_ready(records, node, at_s) is None:
         text = f"{subject} stays on {node}, whose loss Kubernetes has not noticed yet"

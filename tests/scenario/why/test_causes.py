@@ -593,9 +593,9 @@ ENDS = {
         "the node controller gave node n1 the taint node.kubernetes.io/unreachable:NoExecute",
         "the node controller evicted pod db, which does not tolerate that",
         (
-            "pod db stays until its kubelet has confirmed its end: start node n1 again; if it "
+            "pod db stays until its kubelet has confirmed its end (start node n1 again; if it "
             "is permanently lost, delete its Node, or give it the taint "
-            "node.kubernetes.io/out-of-service:NoExecute"
+            "node.kubernetes.io/out-of-service:NoExecute)"
         ),
     ),
     "node lost most packets": (

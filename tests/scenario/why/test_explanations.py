@@ -1301,9 +1301,12 @@ HISTORIES = {
         unready(web(4), rollout(**{"pull-seconds": 30})),
         "Trigger: the step SetImage web began",
         "Trigger: kubernetes-admin changed ... of Deployment web",
-        "Trigger: the Deployment controller changed spec.replicas from 4 to 3 of ReplicaSet web-*",
+        (
+            "Trigger: the Deployment controller changed spec.replicas from 4 to 3 of ReplicaSet "
+            "web-*"
+        ),
         "Trigger: the ReplicaSet controller deleted pod web-*",
-        'Blocker: pod web-* is pending: Pulling image "web:2", 2 times in all',
+        'Blocker: pod web-* is pending: Pulling image "web:2" (2 in all)',
         "Blocker: because container web has the behaviour pull-seconds: 30",
         "Blocker: because kubernetes-admin changed ... of Deployment web",
         "Blocker: Deployment web stops pods before new ones are ready",
@@ -1349,7 +1352,12 @@ HISTORIES = {
             after=0,
             until=25,
         ),
-        "...the kubelet stopped container side of pod db, as its image was changed",
+        "Trigger: the step Patch db began",
+        (
+            "Trigger: kubernetes-admin changed spec.initContainers[side].image from side:1 to "
+            "side:2 of pod db"
+        ),
+        "Trigger: the kubelet stopped container side of pod db, as its image was changed",
     ),
 }
 KINDS = {
@@ -1531,7 +1539,8 @@ CALLS = {
         "Blocker: the proxy of n2 still sent calls to the deleted pod web-* (* in all)",
         "Blocker: because the ReplicaSet controller deleted pod web-*",
         (
-            "Blocker: pod web-* on n2 had stopped, but the proxy of n2 still sent calls to it (* in all)"
+            "Blocker: pod web-* on n2 had stopped, but the proxy of n2 still sent calls to it "
+            "(* in all)"
         ),
         "Blocker: because the ReplicaSet controller deleted pod web-*",
         (
