@@ -1,5 +1,6 @@
 """The availability of a service in a run: how many calls were served, and the longest gap."""
 
+import re
 from collections.abc import Iterable
 from typing import Any, Final
 
@@ -10,6 +11,8 @@ from kactors import classes
 _MOST_CLIENTS: Final = 3
 #: Maximum problems reported for a service.
 _PROBLEMS_MAX: Final = 3
+#: The random end of a pod's name, in which the same problem differs from run to run.
+_POD_SUFFIX: Final = re.compile(r"(\bpod \S+)-\w{5}(?![\w-])")
 
 
 @classes.frozen(kw_only=True)
@@ -81,12 +84,18 @@ def merge(rows: Iterable[Availability]) -> Availability:
     for row in all_rows:
         for client, count in row.not_served_from.items():
             lost[client] = lost.get(client, 0) + count
+    firsts: dict[str, str] = {}
+    problems = [
+        (firsts.setdefault(_POD_SUFFIX.sub(r"\1", text), text), count)
+        for row in all_rows
+        for text, count in row.problems.items()
+    ]
     return attrs.evolve(
         worst,
         calls=sum(row.calls for row in all_rows),
         served=sum(row.served for row in all_rows),
         not_served_from=dict(sorted(lost.items(), key=lambda pair: (-pair[1], pair[0]))),
-        problems=most_frequent(problem for row in all_rows for problem in row.problems.items()),
+        problems=most_frequent(problems),
     )
 
 

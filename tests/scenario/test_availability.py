@@ -94,6 +94,16 @@ def test_runs_are_merged_by_their_worst_gap() -> None:
     assert both.not_served_from == {"n2": 5, "n1": 2}
 
 
+def test_problems_that_differ_only_in_the_pod_of_a_workload_are_merged() -> None:
+    first = row(problems={"pod web-64b75cd6fb-nshqt hangs": 2, "pod db-0 hangs": 1})
+    second = row(problems={"pod web-64b75cd6fb-79vkv hangs": 3, "pod db-1 hangs": 1})
+    assert merge([first, second]).problems == {
+        "pod web-64b75cd6fb-nshqt hangs": 5,
+        "pod db-0 hangs": 1,
+        "pod db-1 hangs": 1,
+    }
+
+
 @pytest.mark.slow
 def test_a_run_says_what_users_felt() -> None:
     outcome = tiny(

@@ -161,7 +161,8 @@ def probe_failure(records: Records, pod: Object, name: str, event: RecordedEvent
     elif "connection refused" in message:
         cause = own("up-seconds", FIX_PROGRAM if _never(pod, "up-seconds") else "")
         if kind != "readiness" and not (cause and cause.edits):
-            advice = "let it wait for the start, with a startupProbe or a higher failureThreshold"
+            means = "a startupProbe or " if kind == "liveness" else ""
+            advice = f"let it wait for the start, with {means}a higher failureThreshold"
     elif kind == "readiness":
         slow = own("ready-seconds", FIX_PROGRAM if _never(pod, "ready-seconds") else "")
         cause = own("readiness-failure", FIX_PROGRAM) or slow or own("up-seconds")

@@ -47,7 +47,7 @@ class PodFate:
         pod: the name, with the namespace unless that is ``default``.
         text: a sentence without a full stop.
         known: False if there was no such pod: the text then says so.
-        fine: whether the pod is ready or has completed, so that there is nothing to explain.
+        fine: whether the pod is ready on a live node or has completed, and needs no explanation.
         logs: the last lines of the pod's containers, if they were asked for.
         calls: the failed connections of its programs, if they were asked for.
         advice: what to do, if no field has to change.
@@ -272,7 +272,7 @@ def _last_fate(records: Records, life: PodLife) -> PodFate:
     text += f" by its last status, but {lost.text}" if is_ready else f": {lost.text}"
     losses = filter(None, [loss_of(records, life, now_s)])
     explanation = Explanation.of(losses, [not_replaced(records, life, now_s)])
-    return PodFate(life.called, text, explanation, fine=is_ready)
+    return PodFate(life.called, text, explanation)
 
 
 def pods_named(records: Records, text: str) -> list[tuple[str, str]]:

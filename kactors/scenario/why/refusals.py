@@ -1,19 +1,29 @@
 """Explains the refusals of the API by the objects that its messages name."""
 
 import re
+from collections import Counter
 from collections.abc import Iterator
 from math import inf
 from typing import Final
 
 import attrs
 
-from kactors.api.meta import is_being_deleted, kind_of, name_of, namespace_of, owners_of, uid_of
+from kactors.api.labels import LabelSelector
+from kactors.api.meta import (
+    is_being_deleted,
+    kind_of,
+    labels_of,
+    name_of,
+    namespace_of,
+    owners_of,
+    uid_of,
+)
 from kactors.api.objects import Object, field
 from kactors.api.pods import is_terminal
 from kactors.scenario.places import Keys
 from kactors.scenario.why.explanation import Cause
-from kactors.scenario.why.objects import absence
-from kactors.scenario.why.records import Records
+from kactors.scenario.why.objects import absence, key_of, workload_of
+from kactors.scenario.why.records import Key, Records
 from kactors.scenario.why.settings import by_field, container_path
 
 _ENFORCE: Final = "pod-security.kubernetes.io/enforce"
@@ -91,6 +101,18 @@ def refusal(records: Records, cause: Cause, obj: Object, at_s: float) -> Cause:
     return cause
 
 
+def _replicas_under(records: Records, budget: Object, at_s: float) -> int:
+    """Return the number of pods that the workloads of a PodDisruptionBudget should have."""
+    selector = LabelSelector.from_object(budget["spec"].get("selector"))
+    replicas: Counter[Key] = Counter()
+    for pod in records.objects("pods", namespace_of(budget), at_s):
+        if selector.matches(labels_of(pod)) and not is_terminal(pod):
+            workload = workload_of(records, pod, at_s)
+            key = key_of(workload)
+            replicas[key] = workload["spec"].get("replicas", replicas[key] + 1)
+    return replicas.total()
+
+
 def _rules(
     records: Records, message: str, namespace: str, at_s: float
 ) -> Iterator[tuple[Object, Keys, str]]:
@@ -104,7 +126,11 @@ def _rules(
         yield quota, ("spec", "hard"), "leave room for the pods, also during a rollout"
     if budget := named("poddisruptionbudgets", r"disruption budget (\S+)", namespace):
         key = "minAvailable" if "minAvailable" in budget["spec"] else "maxUnavailable"
-        yield budget, ("spec", key), "let it allow an eviction, or run more ready replicas"
+        # A budget with room for an eviction is not at fault while some of its pods are not ready.
+        needed = re.search(r"needs (\d+) healthy", message)
+        has_room = needed is not None and int(needed[1]) < _replicas_under(records, budget, at_s)
+        advice = "" if has_room else "let it allow an eviction, or run more replicas"
+        yield budget, ("spec", key), advice
     if policy := named("validatingadmissionpolicies", r"ValidatingAdmissionPolicy '(.+?)'"):
         yield policy, ("spec", "validations"), "let it admit the object, or make that comply"
     if "violates PodSecurity" in message:

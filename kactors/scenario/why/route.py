@@ -373,9 +373,14 @@ class Route:
             deleted_s = max((records.seconds(last.at_ns) for last in lasts if last), default=-inf)
             lag = self._lag_of(obstacle.host or obstacle.node, deleted_s, [])
             return self._link(f"the deleted NetworkPolicy {names} still forbade the call", lag)
-        cause = self._link(f"NetworkPolicy {names} forbids the call to {target}")
+        if len(keys) == 1:
+            cause = self._link(f"NetworkPolicy {names} forbids the call to {target}")
+        else:
+            cause = self._link(f"the NetworkPolicies {names} forbid the call to {target}")
+        # One policy that allows the call is enough, and a default that denies all should stay so.
+        with_rules = [policy for policy in policies if policy["spec"].get(part)]
         advice = f"allow this client and port {obstacle.port}"
-        for policy in policies:
+        for policy in with_rules or policies:
             cause = by_field(records, cause, policy, ("spec", part), self._span[1], advice)
         return cause
 

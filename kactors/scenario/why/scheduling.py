@@ -17,6 +17,7 @@ from kactors.scenario.why.nodes import master_troubles, taint_text, tainting, ta
 from kactors.scenario.why.objects import absence, author_text, workload_of, write
 from kactors.scenario.why.records import Records
 from kactors.scenario.why.settings import by_field, container_path, largest_container
+from kactors.scheduler.plugins.volume_binding import ELSEWHERE
 
 _AFFINITY: Final[Keys] = ("spec", "affinity")
 #: Fragments of the messages of filters, each with the field that they object to, and its change.
@@ -112,6 +113,8 @@ def _with_field(records: Records, cause: Cause, pod: Object, plugin: str, at_s: 
         )
         ports = (*container_path(pod, next(names, "")), "ports")
         return by_field(records, cause, pod, ports, at_s, "use another hostPort, or add nodes")
+    if ELSEWHERE in cause.text and (tie := _volume_tie(records, pod, at_s)):
+        return attrs.evolve(cause, cause=tie)
     for fragment, path, advice in _FILTERS:
         if fragment in cause.text:
             return by_field(records, cause, pod, path, at_s, advice)
@@ -204,7 +207,7 @@ def _claim_problem(records: Records, pod: Object, at_s: float) -> Cause | None:
 
 
 def _unbound(records: Records, pod: Object, claim: Object, text: str, at_s: float) -> Cause:
-    """Return that a claim is not bound, with its class in the object that has defined that."""
+    """Return that a claim is not bound, with its class."""
     wanted = field(claim, "spec", "storageClassName")
     if wanted:
         advice = f"create the StorageClass {wanted}, check its provisioner, or name another class"
@@ -214,10 +217,36 @@ def _unbound(records: Records, pod: Object, claim: Object, text: str, at_s: floa
         advice = "name a class, or create a default StorageClass or a PersistentVolume that fits"
     key = ("storageclasses", "", wanted or "")
     gone = None if records.state(*key, at_s) else absence(records, key, at_s)
-    cause, path = Cause(None, text, "event", gone), ("spec", "storageClassName")
-    workload = workload_of(records, pod, at_s)
+    cause = Cause(None, text, "event", gone)
+    return _by_class(records, cause, pod, claim, at_s, "" if gone else advice)
+
+
+def _volume_tie(records: Records, pod: Object, at_s: float) -> Cause | None:
+    """Return that a volume of a pod can be used only on some nodes."""
+    for _, name in claims_of(pod):
+        claim = records.state("persistentvolumeclaims", namespace_of(pod), name, at_s)
+        volume_name = field(claim, "spec", "volumeName", default="")
+        volume = records.state("persistentvolumes", "", volume_name, at_s)
+        terms = field(volume, "spec", "nodeAffinity", "required", "nodeSelectorTerms", default=())
+        demands = [
+            f"{one['key']} {one['operator']} ({', '.join(one.get('values') or ())})"
+            for term in terms
+            for one in term.get("matchExpressions") or ()
+        ]
+        if demands:
+            text = f"the volume of PVC {name} needs a node with {listed(demands, 3)}"
+            advice = "use a class whose volumes more nodes can reach, or add such a node"
+            return _by_class(records, Cause(None, text, "field"), pod, claim, at_s, advice)
+    return None
+
+
+def _by_class(
+    records: Records, cause: Cause, pod: Object, claim: Object, at_s: float, advice: str
+) -> Cause:
+    """Return a cause with the class of a claim, in the object that has defined that."""
+    workload, path = workload_of(records, pod, at_s), ("spec", "storageClassName")
     for index, template in enumerate(field(workload, "spec", "volumeClaimTemplates", default=())):
         if name_of(claim) == f"{name_of(template)}-{name_of(pod)}":
             template_path = ("spec", "volumeClaimTemplates", index, *path)
-            return by_field(records, cause, workload, template_path, at_s, "" if gone else advice)
-    return by_field(records, cause, claim, path, at_s, "" if gone else advice)
+            return by_field(records, cause, workload, template_path, at_s, advice)
+    return by_field(records, cause, claim, path, at_s, advice)

@@ -409,9 +409,10 @@ def not_replaced(records: Records, life: PodLife, at_s: float) -> Cause:
     """Return why a pod on a lost node has not been replaced at a time."""
     pod, node, subject = life.last, life.node, f"pod {life.called}"
     lost, workload = lost_node(records, node, at_s), workload_of(records, life.last, at_s)
+    remedy = node_remedy(records, node, at_s)
     if is_being_deleted(pod):
         text = f"{subject} stays until the pod garbage collector finds its node NotReady or gone"
-        if remedy := node_remedy(records, node, at_s):
+        if remedy:
             text = f"{subject} stays until its kubelet has confirmed its end ({remedy})"
         return Cause(None, text, "etcd", lost)
     if not_ready(records, node, at_s) is None:
@@ -428,8 +429,10 @@ def not_replaced(records: Records, life: PodLife, at_s: float) -> Cause:
         choice = ("spec", "nodeName") if is_bound else node_choice(pod)
         pinned = attrs.evolve(cause, text=f"{cause.text}, and fits no other node")
         return by_field(records, pinned, pod, choice, at_s)
-    # A StatefulSet would wait for the end of the pod, and a volume for its detachment.
-    helps = kind_of(workload) != "StatefulSet" and not any(claims_of(pod))
+    if kind_of(workload) == "StatefulSet" and remedy:  # which waits even after the eviction
+        text = f"{subject} is not replaced until its kubelet has confirmed its end ({remedy})"
+        return by_field(records, Cause(None, text, "etcd", lost), workload, ("kind",), at_s)
+    helps = not any(claims_of(pod))  # a volume would wait for its detachment
     advice = "give node.kubernetes.io/unreachable fewer tolerationSeconds" if helps else ""
     return by_field(records, cause, pod, ("spec", "tolerations"), at_s, advice)
 
@@ -452,8 +455,5 @@ def refused_write(records: Records, key: Key, at_s: float) -> Iterator[Cause]:
         text = f"the step {refused.step.summary} is refused: {refused.message}"
         obj = {"metadata": {"namespace": key[1]}}
         cause = refusal(records, Cause(None, text, "audit"), obj, refused_s)
-        yield (
-            cause
-            if cause.edits
-            else attrs.evolve(cause, cause=control_plane_outage(records, refused_s))
-        )
+        outage = None if cause.edits else control_plane_outage(records, refused_s)
+        yield attrs.evolve(cause, cause=outage or cause.cause)

@@ -225,6 +225,12 @@ OF_OPERATOR = {
     "controller": True,
 }
 
+WRONG_PORT = other(
+    "NetworkPolicy",
+    "open",
+    "networking.k8s.io/v1",
+    spec={"podSelector": {}, "ingress": [{"ports": [{"port": 80}]}]},
+)
 LOST_NODES = {
     "the only replica": (
         unserved(web(**PREFERS_N1), Crash("n1", start=At(5)), after=65),
@@ -271,6 +277,18 @@ LOST_NODES = {
         "Trigger: host n1 was down",
         "Trigger: node n1 became not ready: Kubelet stopped posting node status",
         "Blocker: pod web-* stays on the lost node n1 for 300 s, and fits no other node",
+        "Blocker: because host n1 was down",
+    ),
+    "a StatefulSet": (
+        unready(web(make=stateful_set, **PREFERS_N1), Crash("n1", start=At(5)), after=65),
+        "Trigger: the fault Crash('n1') began",
+        "Trigger: host n1 was down",
+        "Trigger: node n1 became not ready: Kubelet stopped posting node status",
+        (
+            "Blocker: pod web-0 is not replaced until its kubelet has confirmed its end (start "
+            "node n1 again; if it is permanently lost, delete its Node, or give it the taint "
+            "node.kubernetes.io/out-of-service:NoExecute)"
+        ),
         "Blocker: because host n1 was down",
     ),
     "tolerated forever": (
@@ -782,7 +800,25 @@ REFUSALS = {
         ),
         (
             "Change: spec.minAvailable of PodDisruptionBudget web: let it allow an eviction, or "
-            "run more ready replicas"
+            "run more replicas"
+        ),
+    ),
+    "budget with room, and a pending pod": (
+        stuck_drain(web(3, **APART), disruption_budget("web", 2)),
+        "Trigger: the step Drain n1 began",
+        (
+            "Blocker: the step Drain n1 is refused: Cannot evict pod as it would violate the "
+            "pod's disruption budget. The disruption budget web needs 2 healthy pods and has 2 "
+            "currently"
+        ),
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 2 node(s) didn't match pod "
+            "anti-affinity rules"
+        ),
+        "Blocker: because on n1 and n2: node(s) didn't match pod anti-affinity rules",
+        (
+            "Change: spec.template.spec.affinity.podAntiAffinity of Deployment web: make it a "
+            "preference, or add nodes"
         ),
     ),
     "finalizer": (
@@ -1039,6 +1075,32 @@ CONTAINERS = {
         ),
         "Blocker: pod web-* is pending: FailedAttachVolume: Multi-Attach error for volume ...",
         ("Change: spec.replicas of Deployment web: run one replica, or use a ReadWriteMany volume"),
+    ),
+    "volume in another zone": (
+        unready(
+            zonal_disks("disks", default=False),
+            claim(storageClassName="disks"),
+            web(**USES_CLAIM, **PREFERS_N1),
+            Drain("n1", at_s=14),
+            after=25,
+        ),
+        "Trigger: the step Drain n1 began",
+        "Trigger: kubernetes-admin evicted pod web-*",
+        (
+            "Blocker: pod web-* is pending: 0/2 nodes are available: 1 node(s) didn't match "
+            "PersistentVolume's node affinity, 1 node(s) were unschedulable"
+        ),
+        "Blocker: because kubernetes-admin cordoned node n1",
+        "Blocker: because the step Drain n1 began",
+        "Blocker: because on n2: node(s) didn't match PersistentVolume's node affinity",
+        (
+            "Blocker: because the volume of PVC data needs a node with "
+            "topology.kubernetes.io/zone In (zone-a)"
+        ),
+        (
+            "Change: spec.storageClassName of PersistentVolumeClaim data: use a class whose "
+            "volumes more nodes can reach, or add such a node"
+        ),
     ),
     "volume of the old pod": (
         not_rolled_out(
@@ -1446,6 +1508,13 @@ CALLS = {
         "Blocker: NetworkPolicy deny forbids the call to pod web-* (* in all)",
         "Blocker: because the step Apply NetworkPolicy deny began",
         "Change: spec.ingress of NetworkPolicy deny: allow this client and port 8080",
+    ),
+    "default policy, and one with the wrong port": (
+        unserved(web(**ON_N1), later(policy(policyTypes=["Ingress"]), WRONG_PORT)),
+        "Trigger: the step Apply NetworkPolicy deny, NetworkPolicy open began",
+        "Blocker: the NetworkPolicies deny and open forbid the call to pod web-* (2 in all)",
+        "Blocker: because the step Apply NetworkPolicy deny, NetworkPolicy open began",
+        "Change: spec.ingress of NetworkPolicy open: allow this client and port 8080",
     ),
     "selector changed": (
         unserved(
