@@ -267,9 +267,10 @@ class Campaign:
 
     @property
     def starts_text(self) -> str:
-        """The number of cluster starts without a violation, as a phrase."""
+        """The number of cluster starts with a violation, as a phrase."""
+        violated = self.starts - self.starts_held
         return (
-            f"{self.starts_held:,} of {counted(self.starts, 'cluster boot')} led to no violation "
+            f"{violated:,} of {counted(self.starts, 'cluster boot')} led to a violation "
             f"(up to {self.alike} neighbouring seeds share one)"
         )
 

@@ -157,11 +157,11 @@ def test_a_hunt_counts_runs_and_starts_of_clusters(tmp_path: Path) -> None:
     found = json.loads((tmp_path / "out.json").read_text())
     alike = call(*common, "--seeds", "0:2")
 
-    assert "2 runs: 0 held, 2 violated\n0 of 2 cluster boots led to no violation" in spread.stdout
+    assert "2 runs: 0 held, 2 violated\n2 of 2 cluster boots led to a violation" in spread.stdout
     assert (found["runs"], found["starts"], found["starts_held"]) == (2, 2, 0)
     assert found["failures"][0]["starts"] == 2
     assert found["scenarios"]["tiny"]["virtual_s"] > json_virtual_s(alike)
-    assert "0 of 1 cluster boot led to no violation" in alike.stdout
+    assert "1 of 1 cluster boot led to a violation" in alike.stdout
     assert "seed 0, 2 runs from 1 cluster boot: goal: all run" in alike.stdout
 
 

@@ -5,6 +5,7 @@ The terminal and the HTML page both show these, in the same order.
 
 import re
 from collections.abc import Sequence
+from itertools import pairwise
 from textwrap import shorten
 from typing import Final
 
@@ -265,14 +266,18 @@ class WorkloadResult:
 def workloads_of(samples: Sequence[Sample]) -> list[WorkloadResult]:
     """Return the result of each workload, those that were down longest first."""
     counts: dict[str, list[tuple[int, int]]] = {}
-    for sample in samples:
+    spans: dict[str, list[float]] = {}
+    # A sample holds until the next one, as in the chart.
+    for sample, later in pairwise((*samples, *samples[-1:])):
         for name, pair in sample.workloads.items() if sample.at_s >= 0 else ():
             counts.setdefault(name, []).append(pair)
+            is_down = pair[0] == 0 < pair[1]
+            spans.setdefault(name, []).append(later.at_s - sample.at_s if is_down else 0.0)
     results = []
     for name, pairs in counts.items():
         # The first start of a workload is no outage.
         up = next((n for n, (ready, desired) in enumerate(pairs) if ready >= desired > 0), 0)
-        down_s = sum(not ready and desired > 0 for ready, desired in pairs[up:])
+        down_s = round(sum(spans[name][up:]))
         end = samples[-1].workloads.get(name, (0, 0))
         results.append(WorkloadResult(name, *end, min(pairs[up:])[0], down_s))
     return sorted(results, key=lambda row: (-row.down_s, row.ready >= row.desired, row.name))

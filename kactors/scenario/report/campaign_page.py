@@ -129,14 +129,7 @@ def _run_rows(campaign: Campaign) -> Iterator[str]:
         yield row(campaign.unit, plot(_HEIGHT, (), _marks(seeds)), look="axis")
     for scenario, results in campaign.by_scenario().items():
         held = sum(not result.signature for result in results)
-        virtual_s = sum(result.virtual_s for result in results)
-        wall_s = sum(result.wall_s for result in results)
-        ratio = f" · {virtual_s / wall_s:.0f}x" if wall_s else ""
-        details = tag(
-            "small",
-            f"{held} of {len(results)}{ratio}",
-            title="runs that passed, and how much faster than real time one process was",
-        )
+        details = tag("small", f"{held} of {len(results)} held")
         cells = _cells(campaign, results, columns)
         yield row(scenario, plot(_HEIGHT, cells), details=details, look="runs")
 
@@ -197,9 +190,11 @@ def _probe_rows(probes: Mapping[str, int]) -> Iterator[str]:
     most = max(hit.values(), default=0)
     for name, hits in hit.items():
         yield _draw_count_row(name, [_bar(hits, most, "served")], f"{hits:,}", missing=False)
-    never = [f"{name} (rare)" if is_rare(name) else name for name in sorted(probes.keys() - hit)]
-    if never:
-        yield _details_section(f"{len(never)} probes were never hit", ", ".join(never))
+    missed = sorted(probes.keys() - hit)
+    if never := [name for name in missed if not is_rare(name)]:
+        yield _details_section(f"probes never hit: {len(never)}", ", ".join(never))
+    if rare := [name for name in missed if is_rare(name)]:
+        yield _details_section(f"not counted, as they are rare: {len(rare)}", ", ".join(rare))
 
 
 def _details_section(summary: str, text: str) -> str:

@@ -195,7 +195,7 @@ def event_rows(axis: Axis, samples: Sequence[Sample]) -> Iterator[str]:
         yield heading("Events of Kubernetes")
     yield from (drawn for (is_warning, _), drawn in rows.items() if is_warning)
     if normal := [drawn for (is_warning, _), drawn in rows.items() if not is_warning]:
-        summary = tag("summary", f"normal Events with {counted(len(normal), 'reason')}")
+        summary = tag("summary", counted(len(normal), "normal reason"))
         yield tag("details", summary + "".join(normal), class_="fold") + "\n"
     if left_out := reasons[MOST_REASONS:]:
         yield tag("div", f"{len(left_out)} more reasons are not drawn", class_="fold quiet")

@@ -8,6 +8,7 @@ from math import ceil, log10
 import attrs
 
 from kactors import classes
+from kactors.scenario.report.answer import workloads_of
 from kactors.scenario.report.axis import Axis
 from kactors.scenario.report.charts import areas, columns, decades, lines, top_of
 from kactors.scenario.report.markup import WIDTH, heading, key, plot, rect, row, tag, text_at
@@ -170,8 +171,9 @@ def workload_rows(axis: Axis, samples: Sequence[Sample]) -> Iterator[str]:
         return
     yield heading("Workloads")
     names = sorted(periods, key=lambda name: (_seconds_in(periods[name], "ready"), name))
+    down_s = {result.name: result.down_s for result in workloads_of(samples)}
     for name in names[:_WORKLOADS_MAX]:
-        yield _workload_row(axis, name, periods[name])
+        yield _workload_row(axis, name, periods[name], down_s.get(name, 0))
     if len(names) > _WORKLOADS_MAX:
         text = f"{len(names) - _WORKLOADS_MAX} more workloads are not drawn"
         yield row("…", plot(20, (), [text_at(4, 2, text, "soft")]))
@@ -186,7 +188,7 @@ def _seconds_in(periods: Sequence[_Period], look: str) -> float:
     )
 
 
-def _workload_row(axis: Axis, name: str, periods: Sequence[_Period]) -> str:
+def _workload_row(axis: Axis, name: str, periods: Sequence[_Period], down_s: int) -> str:
     shapes, texts = [], []
     for period in periods:
         left, right = axis.x(period.begin_s), axis.x(period.end_s)
@@ -196,8 +198,7 @@ def _workload_row(axis: Axis, name: str, periods: Sequence[_Period]) -> str:
         if right - left > 10 * len(text):
             texts.append(text_at(left + 5, 2, text, "on" if period.look != "pending" else "strong"))
     kind, _, workload = name.partition(" ")
-    down_s = _seconds_in(periods, "lost")
-    details = tag("small", f"no ready pod for {down_s:.0f} s" if down_s else kind)
+    details = tag("small", f"no ready pod for {down_s} s" if down_s else kind)
     return row(workload, plot(20, shapes, texts), details=details, title=name)
 
 

@@ -26,6 +26,8 @@ from kactors.scenario.report.answer import (
     goal_timing,
     workloads_of,
 )
+from kactors.scenario.report.axis import Axis
+from kactors.scenario.report.series import workload_rows
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.script.administrator import Performed
 from tests.scenario.report.outcomes import sample
@@ -101,6 +103,13 @@ def test_pods_on_a_host_that_is_down_are_not_ready(violated):
     (web,) = workloads_of(violated.timeline.samples)
     assert (web.name, web.ready, web.fewest) == ("Deployment web", 2, 0)
     assert web.down_s >= 3
+
+
+def test_an_outage_until_the_end_is_as_long_in_the_table_as_in_the_chart():
+    counts = [(1, 1), (0, 1), (0, 1), (0, 1)]
+    samples = [sample(n, workloads={"Deployment web": pair}) for n, pair in enumerate(counts)]
+    assert workloads_of(samples)[0].down_s == 2
+    assert "no ready pod for 2 s" in "".join(workload_rows(Axis(0, 3), samples))
 
 
 def test_a_deleted_workload_has_no_pods_at_the_end():

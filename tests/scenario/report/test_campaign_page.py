@@ -55,8 +55,8 @@ def test_a_cell_for_each_run_stands_below_its_seed() -> None:
     )
     assert 'd="M0.00 3h332.33v14h-332.33zM666.67 3h332.33v14h-332.33z"' in page
     assert "<title>seed 6: goal: x</title>" in page
-    assert "2 of 2 · 50x" in page
-    assert "2 of 3 · 50x" in page
+    assert "2 of 2 held" in page
+    assert "2 of 3 held" in page
 
 
 def test_failures_are_told_once_each_with_their_replay() -> None:
@@ -86,10 +86,17 @@ def test_each_kind_of_fault_that_was_planned_has_a_row() -> None:
     assert ">Loss</b>" not in page
 
 
+def test_rare_probes_are_counted_apart_from_those_that_were_never_hit(monkeypatch) -> None:
+    monkeypatch.setattr("kactors.runtime.probes._rare", {"d: unlikely": None})
+    page = draw_campaign(campaign(run("a", 0, probes={"c: missed": 0, "d: unlikely": 0})), 10.0)
+    assert page.count("probes never hit: 1") == 2
+    assert "they are rare: 1</summary>d: unlikely" in page
+
+
 def test_probes_that_were_never_hit_are_one_line() -> None:
     probes = {"b: reached": 4000, "c: missed": 0, "d: missed": 0}
     page = draw_campaign(campaign(run("a", 0, probes=probes)), 10.0)
-    assert "2 probes were never hit</summary>c: missed, d: missed" in page
+    assert "probes never hit: 2</summary>c: missed, d: missed" in page
     assert ">4,000<" in page
     assert "probes never hit: 2" in page
 
