@@ -18,6 +18,7 @@ from difflib import get_close_matches
 from importlib.util import decode_source
 from pathlib import Path
 from types import ModuleType
+from typing import Final
 
 import attrs
 
@@ -43,6 +44,8 @@ from kactors.wire.documents import MalformedDocument, decoded
 _UNEXPECTED = re.compile(r"\b(\w+)\.__init__\(\) got an unexpected keyword argument '(\w+)'")
 #: Older replay files have no REFERENCE, but name their failure in a comment.
 _DIFFERS = re.compile(r"\n# (the end differs from that|The cluster did not end as it does) ")
+#: The comment in which a replay file in YAML names the file of its scenario.
+ORIGINAL: Final = "# Original: "
 #: The source for ``module:NAME``. Its replay files import the module, because a copy of it would
 #: not be part of its package.
 _IMPORTS = """from pathlib import Path
@@ -87,6 +90,12 @@ class LoadedScenario:
         if self.description is not None:
             return self.description
         return ast.get_docstring(ast.parse(self.source)) or ""
+
+    @property
+    def original(self) -> str:
+        """The scenario's file that a replay file in YAML names; empty if it names none."""
+        named = re.search(f"^{ORIGINAL}(.+)", self.source, re.MULTILINE)
+        return named[1].strip() if named and self.seed is not None else ""
 
     @property
     def summary(self) -> str:
@@ -198,6 +207,16 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
         if other.category is not UnrepeatableChart:
             warnings.showwarning(other.message, other.category, other.filename, other.lineno)
     return attrs.evolve(loaded, warnings=tuple(dict.fromkeys(own)))
+
+
+def with_original_places(loaded: LoadedScenario) -> LoadedScenario:
+    """Return a replay with the places in the user's files, for the parts that they still have."""
+    path = Path(loaded.original)
+    with suppress(KactorsError, OSError), warnings.catch_warnings(action="ignore"):
+        if _is_yaml(path) and split_selector(path)[0].is_file():
+            places = loaded.scenario.places.moved_to(load(path).scenario.places)
+            return attrs.evolve(loaded, scenario=attrs.evolve(loaded.scenario, places=places))
+    return loaded
 
 
 def _with_forms(definitions: Iterable[Definition], scenario: Scenario) -> tuple[Definition, ...]:

@@ -15,6 +15,7 @@ import attrs
 from kactors import classes
 from kactors.api.meta import kind_of, name_of, namespace_of
 from kactors.api.objects import Object, field
+from kactors.scenario.kustomizations import UncertainOrigin, files_for, is_kustomization
 from kactors.wire.documents import MalformedDocument, read_documents
 
 Keys = tuple[str | int, ...]
@@ -48,6 +49,9 @@ class Definition:
 
     def position(self, path: Keys = ()) -> Position:
         """Return the position of a field, or of the nearest thing around it that the file has."""
+        if self.lines is None and is_kustomization(self.file):
+            with suppress(UncertainOrigin, OSError, MalformedDocument):
+                return _in_kustomization(self.part, self.file, path)
         if self.lines is None:
             return _in_manifest(self).position(path)
         root = self.keys
@@ -113,6 +117,15 @@ class Places:
         ]
         return alike[0] if len(alike) == 1 else None
 
+    def moved_to(self, original: "Places") -> "Places":
+        """Return the places with those of another scenario, for the parts that it has just once."""
+        moved = []
+        for own in self.definitions:
+            same = [one for one in original.definitions if own.part in (one.part, *one.forms)]
+            place = same[0] if len(same) == 1 else own
+            moved.append(attrs.evolve(place, part=own.part, forms=own.forms))
+        return attrs.evolve(self, definitions=tuple(moved))
+
     def position(self, part: Any, path: Keys = ()) -> Position:
         """Return the position of a step, a fault or an object, or of a field in it."""
         definition = self.find(part)
@@ -142,20 +155,96 @@ def _shared_end(keys: Keys, path: Keys) -> int:
 
 def _in_manifest(definition: Definition) -> Definition:
     """Return an object's definition with its lines; a template or a kustomization has none."""
-    obj = definition.part
     with suppress(OSError, MalformedDocument):
-        for document in read_documents(definition.file.read_bytes(), repeated=[]):
-            if document.line != definition.line or not isinstance(document.value, dict):
-                continue
-            items = document.value.get("items")
-            members: list[tuple[Keys, Any]] = [((), document.value)]
-            if isinstance(items, list):
-                members += [(("items", index), item) for index, item in enumerate(items)]
-            for keys, written in members:
-                if _is_written_as(obj, written):
-                    line = document.lines.get(keys, document.line)
-                    return attrs.evolve(definition, line=line, lines=document.lines, keys=keys)
+        for start, written in _objects_in(definition.file, definition.file.read_bytes()):
+            if start == definition.line and _is_written_as(definition.part, written.part):
+                return written
     return attrs.evolve(definition, line=None, lines={})
+
+
+@lru_cache(maxsize=256)  # each field of a kustomization needs all its files
+def _objects_in(file: Path, text: bytes) -> list[tuple[int, Definition]]:
+    """Return the objects of a file as they are written, each with the line of its document."""
+    found = []
+    for document in read_documents(text, repeated=[]):
+        if not isinstance(document.value, dict):
+            continue
+        items = document.value.get("items")
+        members: list[tuple[Keys, Any]] = [((), document.value)]
+        if isinstance(items, list):
+            members += [(("items", index), item) for index, item in enumerate(items)]
+        for keys, written in members:
+            line = document.lines.get(keys, document.line)
+            found.append((document.line, Definition(written, file, line, document.lines, keys)))
+    return found
+
+
+def _in_kustomization(obj: Object, index: Path, path: Keys) -> Position:
+    """Return the position of a field in the last patch that sets it, or else in the resource.
+
+    Raises:
+        UncertainOrigin: the files do not account for the object, or for the field's value.
+    """
+    identity = (kind_of(obj), name_of(obj))
+    layers = [
+        (one, is_patch)
+        for file, is_patch in files_for(index, obj, path)
+        for _, one in _objects_in(file, file.read_bytes())
+        if (field(one.part, "kind"), field(one.part, "metadata", "name")) == identity
+    ]
+    if sum(not is_patch for _, is_patch in layers) != 1:
+        raise UncertainOrigin
+    reached = [(one, *_followed(one.part, obj, path)) for one, _ in layers]
+    present, value = _followed(obj, obj, path)
+    for one, keys, written in reversed(reached):
+        if path and len(keys) == len(path):
+            if not _is_part_of(written, value if present == path else None):
+                raise UncertainOrigin
+            return one.position(keys)
+    # A missing field belongs in the first file that has everything around it.
+    for one, keys, _ in reached:
+        if len(keys) == len(present):
+            return one.position(keys)
+    raise UncertainOrigin
+
+
+def _followed(written: Any, rendered: Any, path: Keys) -> tuple[Keys, Any]:
+    """Return as much of a rendered object's path as a file has, with its indices and its value."""
+    keys: Keys = ()
+    own: Any
+    for key in path:
+        if isinstance(written, dict) and isinstance(rendered, dict) and key in written:
+            own, rendered = key, rendered.get(key)
+        elif isinstance(written, list) and isinstance(rendered, list) and isinstance(key, int):
+            fitting = [
+                number
+                for item in rendered[key : key + 1]
+                for number, other in enumerate(written)
+                if _is_same_item(other, item)
+            ]
+            if len(fitting) > 1:
+                raise UncertainOrigin
+            if not fitting:
+                break
+            own, rendered = fitting[0], rendered[key]
+        else:
+            break
+        keys, written = (*keys, own), written[own]
+    return keys, written
+
+
+def _is_same_item(written: Any, rendered: Any) -> bool:
+    """Return whether an item of a list has become a rendered one; patches change their order."""
+    name = field(written, "name")
+    return name == field(rendered, "name") if name else _is_part_of(written, rendered)
+
+
+def _is_part_of(written: Any, rendered: Any) -> bool:
+    if isinstance(written, dict) and isinstance(rendered, dict):
+        return all(_is_part_of(value, rendered.get(key)) for key, value in written.items())
+    if isinstance(written, list) and isinstance(rendered, list):
+        return all(any(_is_part_of(item, other) for other in rendered) for item in written)
+    return bool(written == rendered)
 
 
 def _is_written_as(obj: Object, written: Any) -> bool:

@@ -22,7 +22,7 @@ from kactors.cluster.topology import Topology
 from kactors.safe_output import printable
 from kactors.scenario.build import build_id
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.loader import LoadedScenario, modules_beside
+from kactors.scenario.loader import ORIGINAL, LoadedScenario, modules_beside
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.token import stable_repr
 from kactors.search.job_files import split_selector
@@ -133,11 +133,14 @@ def _yaml_replay(
     """Return a replay file in YAML; empty if the run has parts that only Python can express."""
     from kactors.scenario.yaml_format import NoYamlForm
     from kactors.scenario.yaml_format.files import Replay, ScenarioDocument, document_text
+    from kactors.search.dask_workers import original_path
 
     digest = images_digest(scenario) if scenario.images else ""
     replay = Replay(seed, build_id(), digest, reference or loaded.reference)
+    original = loaded.original or str(original_path(loaded.path))
+    comments = f"{_comment(why)}{ORIGINAL}{printable(original)}\n"
     try:
-        return _comment(why) + document_text(ScenarioDocument(scenario, loaded.about, replay))
+        return comments + document_text(ScenarioDocument(scenario, loaded.about, replay))
     except NoYamlForm:
         return ""
 

@@ -9,7 +9,7 @@ import attrs
 from kactors import classes
 from kactors.scenario.build import build_id
 from kactors.scenario.errors import UnknownToken
-from kactors.scenario.loader import LoadedScenario, find_files, load, located
+from kactors.scenario.loader import LoadedScenario, find_files, load, located, with_original_places
 from kactors.scenario.replay import images_digest
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.shipped import find_scenario, named_in
@@ -37,7 +37,7 @@ class Repetition:
             ScenarioError: the source is neither, or its scenario cannot be loaded.
         """
         if os.path.isfile(split_selector(Path(source))[0]):  # noqa: PTH113 - tokens can be long
-            loaded = load(Path(source), images)
+            loaded = with_original_places(load(Path(source), images))
             return cls(loaded, loaded.seed or 0)
         if not source.strip().startswith("kactors-") and Path(source).suffix:
             raise UnknownToken(f"there is no file {source!r}, and it is not a replay token")
@@ -57,7 +57,7 @@ class Repetition:
             name = Token.parse(source).scenario
             file = named_in(Path("scenarios"), name) or find_scenario(Path(name))
             return cls.of(source, file, images)
-        loaded = load(find_scenario(Path(source)), images)
+        loaded = with_original_places(load(find_scenario(Path(source)), images))
         return cls(loaded, loaded.seed or 0)
 
     def warnings_before(self) -> Iterator[str]:

@@ -3,6 +3,8 @@
 In the files below, the expected line ends with ``# here``, or with ``# 1``, ``# 2`` and so on.
 """
 
+import json
+import shutil
 from pathlib import Path
 from textwrap import dedent
 
@@ -12,6 +14,8 @@ import pytest
 from kactors.scenario import At, Crash, deployment
 from kactors.scenario.loader import load
 from kactors.scenario.places import Definition, Position
+from kactors.scenario.replay import replay_source
+from kactors.scenario.replaying import Repetition
 from kactors.scenario.why.explanation import Cause, Explanation
 
 HEAD = "apiVersion: kactors.dev/v1\nkind: Scenario\ntopology: {masters: 3, nodes: 3}\n"
@@ -268,3 +272,122 @@ def test_a_manifest_that_python_reads_has_its_lines():
     scenario = python_scenario('SCENARIO = Scenario(name="s", workload=manifests("web.yaml"))')
 
     assert scenario.places.position(scenario.workload[0], TARGET_PORT) == marked("web.yaml")
+
+
+needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
+CONTAINERS = ("spec", "template", "spec", "containers")
+REPLICAS = ("spec", "replicas")
+WEB = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web}\n"
+BASE = f"""{WEB}spec:
+  replicas: 1  # replicas
+  template:
+    spec:
+      containers:
+        - name: app  # app
+          image: app:1  # image
+        - name: proxy
+          image: proxy:1
+          args: [old]
+"""
+PATCH = f"""{WEB}spec:
+  template:
+    spec:
+      containers:
+        - name: proxy
+          image: proxy:2  # image
+          args: null  # args
+        - name: logs  # logs
+          image: logs:1
+"""
+JSON_PATCH = 'patch: "- {op: replace, path: /spec/replicas, value: 1}"'
+
+
+def overlay_with(settings):
+    written("base/kustomization.yaml", "resources: [web.yaml]\n")
+    written("base/web.yaml", OTHER_SERVICE, "---\n", BASE)
+    written("prod/kustomization.yaml", "resources: [../base]\n", settings)
+    scenario = scenario_of("workload: [prod]")
+    (web,) = (obj for obj in scenario.workload if obj["kind"] == "Deployment")
+    return web, scenario.places
+
+
+@pytest.mark.slow
+@needs_kubectl
+@pytest.mark.parametrize(
+    "settings",
+    [
+        "patches: [path: a.yaml, path: b.yaml]",
+        "patches: [path: b.yaml]\npatchesStrategicMerge: [a.yaml]",
+    ],
+)
+def test_a_field_of_a_kustomization_is_in_the_last_patch_that_sets_it_or_in_the_resource(settings):
+    written("prod/a.yaml", PATCH.replace("proxy:2", "proxy:3"))
+    written("prod/b.yaml", PATCH)
+    web, places = overlay_with(f"namespace: shop\n{settings}")
+    names = [container["name"] for container in web["spec"]["template"]["spec"]["containers"]]
+
+    def position(container, key):
+        return places.position(web, (*CONTAINERS, names.index(container), key))
+
+    assert places.position(web, REPLICAS) == marked("base/web.yaml", "replicas")
+    assert position("app", "image") == marked("base/web.yaml", "image")
+    assert position("app", "readinessProbe") == marked("base/web.yaml", "app")
+    assert position("proxy", "image") == marked("prod/b.yaml", "image")
+    assert position("proxy", "args") == marked("prod/b.yaml", "args")
+    assert position("logs", "readinessProbe") == marked("prod/a.yaml", "logs")
+
+
+@pytest.mark.slow
+@needs_kubectl
+@pytest.mark.parametrize(
+    ("settings", "is_certain"),
+    [
+        ("namePrefix: prod-", False),
+        ("replicas: [{name: web, count: 1}]", False),
+        (f"patches: [{{target: {{name: 'w.*'}}, {JSON_PATCH}}}]", False),
+        (f"patches: [{{target: {{kind: StatefulSet}}, {JSON_PATCH}}}]", True),
+        (f"patches: [patch: {json.dumps(WEB + 'spec: {replicas: 1}')}]", False),
+        ("images: [{name: app, newTag: '2'}]", True),
+    ],
+)
+def test_a_field_that_a_kustomization_may_write_itself_has_only_that_file(settings, is_certain):
+    web, places = overlay_with(settings)
+
+    in_base = marked("base/web.yaml", "replicas")
+    expected = in_base if is_certain else Position("prod/kustomization.yaml")
+    assert places.position(web, REPLICAS) == expected
+
+
+def test_a_kustomization_with_a_remote_base_has_only_its_file():
+    written("web.yaml", BASE)
+    index = written("kustomization.yaml", "resources: [web.yaml, 'https://example.invalid/base']")
+
+    assert Definition(deployment("web", 1), index, 1).position(REPLICAS) == Position(str(index))
+
+
+@pytest.fixture
+def replay_file():
+    written("web.yaml", SERVICE)
+    faults = "faults:\n- {crash: zone-a, at: 5s}  # here\n"
+    loaded = load(written("s.yaml", HEAD, "workload: [web.yaml]\n", faults))
+    return written("replays/r.yaml", replay_source(loaded, loaded.scenario.drawn(0), 0))
+
+
+def test_a_repeated_run_has_the_lines_of_the_users_files(replay_file):
+    scenario = Repetition.named(str(replay_file), ()).loaded.scenario
+
+    assert scenario.places.position(scenario.workload[0], TARGET_PORT) == marked("web.yaml")
+    assert set(positions_in_run(scenario)) == {marked("s.yaml")}
+
+
+@pytest.mark.parametrize(
+    ("file", "text"), [("web.yaml", SERVICE.replace("81", "82")), ("s.yaml", "{"), ("s.yaml", None)]
+)
+def test_a_repeated_run_has_its_own_lines_once_the_users_files_differ(replay_file, file, text):
+    Path(file).unlink()
+    if text:
+        written(file, text)
+
+    scenario = Repetition.named(str(replay_file), ()).loaded.scenario
+
+    assert scenario.places.position(scenario.workload[0], TARGET_PORT).file == str(replay_file)

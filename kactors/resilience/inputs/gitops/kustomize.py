@@ -26,7 +26,12 @@ from kactors.resilience.inputs.gitops.repository import Repository, plain_url, s
 from kactors.resilience.inputs.gitops.workspace import Rendering, Workspace, combined
 from kactors.resilience.inputs.reading import APPLICATION_GROUPS
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.kustomizations import index_of, is_kustomization, render_kustomization
+from kactors.scenario.kustomizations import (
+    INCLUDES,
+    index_of,
+    is_kustomization,
+    render_kustomization,
+)
 from kactors.scenario.manifest_files import (
     Origin,
     leaves_of,
@@ -38,7 +43,6 @@ from kactors.scenario.manifest_files import (
 from kactors.scenario.manifest_rendering import ChartOptions, Deployer, is_chart, values_in
 from kactors.wire.yaml_writer import yaml_text
 
-_INCLUDES: Final = ("resources", "bases", "components")
 _PLUGINS: Final = ("generators", "transformers")
 _ORIGIN: Final = "config.kubernetes.io/origin"
 _WITH_ORIGINS: Final[Object] = {"buildMetadata": ["originAnnotations"]}
@@ -103,7 +107,7 @@ def _includes_of(path: Path) -> Iterator[Path]:
     with suppress(InvalidScenario, OSError):  # a mistake that the build reports
         if path.is_dir():
             settings = _settings_of(path)
-            yield from [path / name for key in _INCLUDES for name in settings.texts(key)]
+            yield from [path / name for key in INCLUDES for name in settings.texts(key)]
             yield from filter(None, [index_of(path)])
 
 
@@ -185,7 +189,7 @@ class _Copy:
             elif value:
                 data[key] = value
         namespace = namespace or settings.text("namespace")
-        for key in filter(data.get, (*_INCLUDES, *_PLUGINS)):
+        for key in filter(data.get, (*INCLUDES, *_PLUGINS)):
             data[key] = list(self._entries(folder, settings, key, namespace))
         for number, entry in enumerate(settings.maps("helmCharts")):
             home = folder / (settings.map("helmGlobals").text("chartHome") or "charts")
