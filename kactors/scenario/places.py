@@ -194,15 +194,15 @@ def _in_kustomization(obj: Object, index: Path, path: Keys) -> Position:
     ]
     if sum(not is_patch for _, is_patch in layers) != 1:
         raise UncertainOrigin
-    reached = [(one, *_followed(one.part, obj, path)) for one, _ in layers]
+    reached = [(one, _followed(one.part, obj, path)) for one, _ in layers]
     present, value = _followed(obj, obj, path)
-    for one, keys, written in reversed(reached):
+    for one, (keys, written) in reversed(reached):
         if path and len(keys) == len(path):
             if not _is_part_of(written, value if present == path else None):
                 raise UncertainOrigin
             return one.position(keys)
     # A missing field belongs in the first file that has everything around it.
-    for one, keys, _ in reached:
+    for one, (keys, _) in reached:
         if len(keys) == len(present):
             return one.position(keys)
     raise UncertainOrigin

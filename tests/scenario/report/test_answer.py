@@ -119,7 +119,7 @@ def test_a_deleted_workload_has_no_pods_at_the_end():
 
 def test_the_page_and_the_terminal_have_the_same_order(violated, capsys):
     page = draw(violated).partition("<body>")[2]
-    parts = ('class="answer"', 'class="summary"', "<li><details><summary>After", 'id="chart"')
+    parts = ('class="answer"', 'class="summary"', "<summary>After", 'id="chart"')
     places = [page.index(part) for part in parts]
     assert places == sorted(places)
     show(violated)
