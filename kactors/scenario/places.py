@@ -196,7 +196,7 @@ def _in_kustomization(obj: Object, index: Path, path: Keys) -> Position:
         raise UncertainOrigin
     reached = [(one, _followed(one.part, obj, path)) for one, _ in layers]
     present, value = _followed(obj, obj, path)
-    for one, (keys, written) in reversed(reached):
+    for one, (keys, written) in reached[::-1]:
         if path and len(keys) == len(path):
             if not _is_part_of(written, value if present == path else None):
                 raise UncertainOrigin
