@@ -9,7 +9,9 @@ from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 from typing import Any, Final
 
+from kactors.api.errors import MalformedQuantity
 from kactors.api.objects import Object
+from kactors.api.quantity import parse_quantity
 from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
 
 PREFIX: Final = "behaviour.kactors.dev/"
@@ -104,6 +106,14 @@ def is_known_pod_key(annotation: str) -> bool:
     return name in POD_KEYS or name in POD_TEXTS or key.startswith(_METRIC)
 
 
+def pod_settings(obj: Object) -> Iterator[tuple[str, Any]]:
+    """Yield the name and value of each behaviour annotation of a pod, or of a pod template."""
+    templates = [_object_at(obj, path) for path in _TEMPLATES]
+    for pod in [obj] if obj.get("kind") == "Pod" else templates:
+        for name in _behaviours(pod):
+            yield name, pod["metadata"]["annotations"][name]
+
+
 def _annotation_problems(obj: Object, *, patch: bool) -> Iterator[tuple[str, str]]:
     kind = obj.get("kind", "")
     for name in _behaviours(obj):
@@ -111,23 +121,33 @@ def _annotation_problems(obj: Object, *, patch: bool) -> Iterator[tuple[str, str
         why = (
             _pod_problem(obj, key, patch=patch) if kind == "Pod" else _other_problem(obj, kind, key)
         )
-        if why := why or _duration_problem(obj, name):
+        if why := why or _value_problem(obj, name):
             yield name, f"metadata.annotations[{name}]: {why}"
     for path in _TEMPLATES:
         template = _object_at(obj, path)
         for name in _behaviours(template):
             why = _pod_problem(template, name.removeprefix(PREFIX), patch=patch)
-            if why := why or _duration_problem(template, name):
+            if why := why or _value_problem(template, name):
                 yield name, f"{'.'.join(path)}.metadata.annotations[{name}]: {why}"
 
 
-def _duration_problem(obj: Object, name: str) -> str:
-    """Return the error in an annotation that holds one duration; empty if there is none."""
+def _value_problem(obj: Object, name: str) -> str:
+    """Return the error in an annotation that is ignored if malformed; empty if there is none."""
     key, text = name.removeprefix(PREFIX).partition(".")[0], obj["metadata"]["annotations"][name]
-    if key not in _DURATIONS or text is None or (key, text) == ("log-seconds", "never"):
+    if text is None or (key, text) == ("log-seconds", "never"):
         return ""
-    is_valid = parse_seconds(str(text)) is not None
-    return "" if is_valid else f"no effect: give a duration, such as {DURATION_EXAMPLES}"
+    if key in _DURATIONS and parse_seconds(str(text)) is None:
+        return f"no effect: give a duration, such as {DURATION_EXAMPLES}"
+    if key == "load-milli" and not str(text).isdecimal():
+        return "no effect: give a whole number of millicores, such as 500"
+    if key == "zonal" and text not in ("true", "false"):
+        return 'no effect: give "true" or "false"'
+    if name.startswith(PREFIX + _METRIC):
+        try:
+            parse_quantity(str(text))
+        except MalformedQuantity:
+            return "no effect: give a quantity, such as 20, 500m or 1k"
+    return ""
 
 
 def _pod_problem(pod: Object, key: str, *, patch: bool) -> str:

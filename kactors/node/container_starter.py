@@ -326,6 +326,7 @@ class ContainerStarter:
                 await self._pull_with_secrets(pod, container)
         except MalformedBehaviour as error:
             self.waiting[name] = Waiting("CreateContainerError", str(error))
+            node.tell(pod, WARNING, "Failed", f"Error: {error}")
             return self.retry_in(pod)
         except ImagePullError as error:
             if policy == "Never":

@@ -50,7 +50,9 @@ def test_a_timeout_of_zero_is_refused():
         POSITIVE_DURATION("0s")
 
 
-def test_only_times_have_units():
+def test_only_times_and_sizes_have_units():
+    assert annotated("memory-bytes", "40Mi").memory_bytes.values == (40 << 20,)
+    assert annotated("disk-bytes", "uniform(500, 1.5G)").disk_bytes.values == (500, 1.5e9)
     assert annotated("up-seconds", "uniform(500ms, 1m)").up_seconds.values == (0.5, 60)
     with pytest.raises(MalformedBehaviour):
         annotated("cpu-milli", "500m")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.scenario import Apply, Patch, SetImage, deployment, service
+from kactors.scenario import Apply, Eventually, Patch, Ready, SetImage, deployment, service
 from kactors.scenario.errors import InvalidScenario
 from tests.scenario.tiny import tiny
 
@@ -41,3 +41,42 @@ def test_an_annotation_without_effect_is_warned_of() -> None:
 def test_a_patch_may_set_the_annotations_of_its_kind(kind: str, key: str) -> None:
     patch = {"metadata": {"annotations": {f"behaviour.kactors.dev/{key}": "5"}}}
     assert tiny(script=(Patch("web", kind=kind, patch=patch, at_s=1),))  # and has not warned
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "remedy"),
+    [
+        ("memory-bytes", "40MB", "a size such as 40Mi"),
+        ("disk-bytes.web", "40m", "a size such as 40Mi"),
+        ("up-seconds", "soon", "not a duration"),
+        ("pull-failure", "50%", "not a number"),
+        ("exit-code", "never", "only a time"),
+    ],
+)
+def test_an_unreadable_value_is_refused(key: str, value: str, remedy: str) -> None:
+    web = deployment("web", 2, behaviour={key: value})
+    for change in (
+        {"workload": (web,)},
+        {"workload": ({"kind": "Pod", **web["spec"]["template"]},)},
+        {"script": (SetImage("web", image="web:2", behaviour={key: value}, at_s=1),)},
+        {"script": (Patch("web", patch={"spec": web["spec"]}, at_s=1),)},
+    ):
+        with pytest.raises(InvalidScenario, match=f"the behaviour {key} of .*{remedy}"):
+            tiny(**change)
+
+
+@pytest.mark.parametrize("key", ["load-milli", "metric.requests"])
+def test_a_value_that_would_be_ignored_is_warned_of(key: str) -> None:
+    patch = {"metadata": {"annotations": {f"behaviour.kactors.dev/{key}": "many"}}}
+    with pytest.warns(UserWarning, match="no effect: give a"):
+        tiny(script=(Patch("web", kind="services", patch=patch, at_s=1),))
+
+
+@pytest.mark.slow
+def test_a_pod_whose_value_is_unreadable_only_in_the_run_says_so() -> None:
+    annotations = {"behaviour.kactors.dev/memory-bytes": "40MB"}
+    operation = {"op": "add", "path": "/spec/template/metadata/annotations", "value": annotations}
+    step = Patch("web", patch=[operation], content_type="application/json-patch+json", at_s=1)
+    goal = Eventually("grown", Ready("web", 9), after=1, within=8)
+    (violation,) = tiny(script=(step,), goals=(goal,)).run().violations
+    assert "memory-bytes: '40MB' is no distribution" in violation.text

@@ -7,6 +7,7 @@ container. `KEYS` contains the keys, their meaning and their defaults.
 
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from functools import lru_cache
 from math import inf, isfinite
 from typing import Final
@@ -31,6 +32,7 @@ __all__ = [
     "draw_fate",
     "memory_limit_of",
     "parse_distribution",
+    "parse_setting",
     "text_of",
 ]
 
@@ -41,6 +43,7 @@ __all__ = [
 # what is negative counts as 0; ``choice(0:9,1:1)`` is 0 nine times out of ten, else 1.
 
 _CALL = re.compile(r"\s*([a-z]+)\s*\(([^()]*)\)\s*")
+_SIZE_WITH_UNIT = re.compile(r"(\d+\.?\d*|\.\d+)([kMGTPE]|[KMGTPE]i)")
 
 
 @classes.frozen
@@ -82,14 +85,17 @@ class Distribution:
 
 
 @lru_cache(maxsize=4096)
-def parse_distribution(text: str, *, of_seconds: bool = False) -> Distribution:
-    """Parse a distribution; see the module for the format. Seconds may have units.
+def parse_distribution(
+    text: str, *, of_seconds: bool = False, of_bytes: bool = False
+) -> Distribution:
+    """Parse a distribution; see the module for the format. Seconds and bytes may have units.
 
     Raises:
         MalformedBehaviour: the text is malformed.
     """
+    parse = parse_duration if of_seconds else _parse_size if of_bytes else _parse_non_negative
     try:
-        return _parse_distribution(text, parse_duration if of_seconds else _parse_non_negative)
+        return _parse_distribution(text, parse)
     except ValueError as error:
         raise MalformedBehaviour(
             f"{text!r} is no distribution ({error}): write a number, never, uniform(a,b), "
@@ -120,11 +126,29 @@ def _parse_distribution(text: str, parse: Callable[[str], float]) -> Distributio
     return Distribution(kind, values)
 
 
-def _parse_non_negative(text: str) -> float:
-    value = float(text)
-    if not (isfinite(value) and value >= 0):
-        raise ValueError(f"{text.strip()} is not a number from 0 on")
-    return value
+def _parse_non_negative(text: str, wanted: str = "a number from 0 on") -> float:
+    with suppress(ValueError):
+        if isfinite(number := float(text)) and number >= 0:
+            return number
+    raise ValueError(f"{text.strip()!r} is not {wanted}")
+
+
+def _parse_size(text: str) -> float:
+    """Parse bytes. Kubernetes would also read ``40m``, but as 0.04 bytes, which nobody means."""
+    if _SIZE_WITH_UNIT.fullmatch(text.strip()):
+        return float(value(text.strip()))
+    return _parse_non_negative(text, "a size such as 40Mi, 1G or 5000")
+
+
+def parse_setting(key: str, text: str) -> Distribution:
+    """Parse the value of one of `KEYS`. Raises: `MalformedBehaviour`."""
+    if text.strip() == "never" and not key.endswith("-seconds"):
+        if not key.endswith("-failure"):
+            raise MalformedBehaviour("only a time or a probability can be never")
+        text = "0"
+    return parse_distribution(
+        text, of_seconds=key.endswith("-seconds"), of_bytes=key.endswith("-bytes")
+    )
 
 
 #: The names under which this module has had them.
@@ -201,26 +225,20 @@ def behaviour_of(pod: Object, container: str, *, init: bool = False) -> Behaviou
             continue
         if key not in KEYS:
             raise MalformedBehaviour(f"{name}: {unknown_pod_key(key)}")
-        never = text.strip() == "never"
-        if never and not key.endswith(("-seconds", "-failure")):
-            raise MalformedBehaviour(f"{name}: only a time or a probability can be never")
         if only == container or (not only and key not in settings):
-            settings[key] = "0" if never and key.endswith("-failure") else text
+            settings[key] = text
     if init:
         settings.setdefault("run-seconds", "1")
     elif _exits_by_itself(pod, container):
         settings.setdefault("run-seconds", "never" if _is_idle_command(pod, container) else "5")
-    drawn = {
-        key.replace("-", "_"): parse_distribution(
-            settings.get(key, default), of_seconds=key.endswith("-seconds")
-        )
-        for key, (default, _) in KEYS.items()
-        if key != "pull-seconds"
-    }
-    pull = settings.get("pull-seconds")
-    return Behaviour(
-        pull_seconds=parse_distribution(pull, of_seconds=True) if pull else None, **drawn
-    )
+    parsed: dict[str, Distribution] = {}
+    for key, (default, _) in KEYS.items():
+        try:
+            if (text := settings.get(key, default)) or default:
+                parsed[key.replace("-", "_")] = parse_setting(key, text)
+        except MalformedBehaviour as error:
+            raise MalformedBehaviour(f"{PREFIX}{key}: {error}") from None
+    return Behaviour(pull_seconds=parsed.pop("pull_seconds", None), **parsed)
 
 
 def _exits_by_itself(pod: Object, container: str) -> bool:
