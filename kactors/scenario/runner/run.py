@@ -67,7 +67,6 @@ _CATCH_UP_S: Final = 180
 #: Maximum pods that an outcome explains.
 _PODS_MAX = 50
 #: A step with a longer text is named by its summary.
-_STEP_MAX = 200
 #: In the last run without faults, the user's programs are slower, and steps begin later.
 _SLOWER: Final = Uniform(0.02, 0.1)
 _LATER_S: Final = 3.0
@@ -432,9 +431,8 @@ class Course:
             return
         for step in environment.timeline.steps:
             if not step.done and not step.may_fail:
-                shown = step.step if len(step.step) <= _STEP_MAX else step.summary
-                tries = "1 try" if step.tries == 1 else f"{step.tries} tries"
-                text = f"{shown} was not carried out in {tries}: {step.problem}"
+                tries = f" in {step.tries} tries" if step.tries > 1 else ""
+                text = f"the step {step.summary} was not carried out{tries}: {step.problem}"
                 signature = f"liveness: step {step.step.partition('(')[0]}"
                 finding = Notice("step-failed", text, step=step.summary)
                 why = explain_step(environment.records, step.summary, step.begun_s, step.ended_s)

@@ -198,7 +198,7 @@ class Administrator:
         shown, mask = step_text(step, self._redactor), self._redactor.mask
         aimed, attempt = step, None
         tries, refusals, done = 0, 0, False
-        text = f"it had not ended after its patience of {step.patience_s:g} s, which you can raise"
+        text = f"it had not ended after its patience of {step.patience_s:g} s"
         with move_on_after(step.patience_s):
             while True:
                 tries += 1
