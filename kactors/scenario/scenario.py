@@ -231,7 +231,7 @@ class Scenario:
         if isinstance(self.faults, FaultPlan):
             self._check_plan(targets.plan(self.faults))
         for goal in self.goals:
-            targets.check_goal(goal)
+            targets.goal(goal)
         self._check_later_seeds()
         for step in map(targets.step, self.script):
             if step.at_s > self.chaos_s:
@@ -324,7 +324,11 @@ class Scenario:
     def _full_targets(self) -> dict[str, Any]:
         """Return the fields that have short forms of targets, with the full ones instead."""
         targets = Targets(self)
-        fields: dict[str, Any] = {"script": tuple(map(targets.step, self.script))}
+        fields: dict[str, Any] = {
+            "script": tuple(map(targets.step, self.script)),
+            "goals": tuple(map(targets.goal, self.goals)),
+            "calls": targets.calls,
+        }
         if isinstance(self.faults, FaultPlan):
             fields["faults"] = targets.plan(self.faults)
         return {name: value for name, value in fields.items() if value != getattr(self, name)}

@@ -1,4 +1,4 @@
-"""The targets of faults and steps: turns the ways to write one into the form that a run uses.
+"""The targets of faults, steps, goals and calls: turns each into the form that a run uses.
 
 Zones are replaced afterwards (`kactors.scenario.zones`), and roles when their fault or step begins.
 """
@@ -12,20 +12,33 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
-from kactors.api.errors import MalformedSelector
+from kactors.api.errors import MalformedSelector, UnknownKind
 from kactors.api.objects import field
+from kactors.api.registry import REGISTRY
 from kactors.cluster.addresses import APISERVER, ETCD
 from kactors.cluster.components import CONTROLLER_MANAGER, KUBELET, SCHEDULER
-from kactors.cluster.detail import parts_of
 from kactors.cluster.pod_query import SLASH, PodQuery
 from kactors.cluster.simulated import ADMIN_HOST
 from kactors.faults.checks import name_tuple
 from kactors.faults.fault import PEER, SYMBOL, Fault
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import Messages
+from kactors.scenario.assertions.absence import Gone
+from kactors.scenario.assertions.client_predicates import FasterThan, Served
+from kactors.scenario.assertions.goals import Goal
+from kactors.scenario.assertions.predicates import (
+    Completed,
+    PodPredicate,
+    Predicate,
+    Ready,
+    RolloutFailed,
+    with_leaves,
+)
+from kactors.scenario.clients import Calls
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.runner.known_objects import WORKLOADS
 from kactors.scenario.script.etcd_steps import AnyStep, EtcdStep
-from kactors.scenario.script.steps import Exec, step_text
+from kactors.scenario.script.steps import Delete, Exec, Patch, RollBack, Scale, SetImage, step_text
 
 if TYPE_CHECKING:
     from kactors.scenario.scenario import Scenario
@@ -42,14 +55,27 @@ COMPONENTS: Final = {"controllers": CONTROLLER_MANAGER} | {
     for name in (actor, actor.removeprefix("kube-"))
 }
 _WORKLOADS: Final = ("deployment", "statefulset", "daemonset", "job")
-#: A workload as ``NAME``, ``KIND/NAME``, ``NAMESPACE/NAME`` or ``NAMESPACE/KIND/NAME``.
-_WORKLOAD: Final = re.compile(rf"(?:([\w-]+)/)??(?:({'|'.join(_WORKLOADS)})/)?([\w.-]+)")
+_FORMS: Final = "NAME, KIND/NAME, NAMESPACE/NAME or NAMESPACE/KIND/NAME"
+#: An object in one of these forms.
+_REFERENCE: Final = re.compile(r"(?:([\w-]+)/)?(?:([\w-]+)/)?([\w.-]+)")
+_WITH_PORT: Final = re.compile(r"([^:]+|\[.+\]):([1-9][0-9]{0,4})")
+#: The steps and conditions that cannot take every kind of object.
+_POSSIBLE_KINDS: Final[dict[type, tuple[str, ...]]] = {
+    Ready: (*WORKLOADS, "replicationcontrollers"),
+    RolloutFailed: ("deployments",),
+    RollBack: ("deployments",),
+    Completed: ("jobs",),
+}
 #: Labels that are not preceded by a namespace, which has no dot.
 _LABELS: Final = re.compile(r"[^/?]*[=!(.]")
 
 
 class Targets:
-    """The targets in one scenario; `InvalidScenario` says what to write instead of a wrong one."""
+    """The targets in one scenario; `InvalidScenario` says what to write instead of a wrong one.
+
+    Attributes:
+        calls: those of the scenario, with the names that programs call, and with separate ports.
+    """
 
     def __init__(self, scenario: "Scenario") -> None:
         self._topology, self._hosts = scenario.topology, scenario.hosts
@@ -58,7 +84,7 @@ class Targets:
         self._controllers = {controller.name for controller in scenario.controllers}
         #: The kind of each workload and of each pod without one, by its namespace and name.
         self._kinds: dict[tuple[str, str], str] = {}
-        self._namespaces = {"default"}
+        self._namespaces = {"default", "kube-system"}
         for obj in scenario.objects:
             kind, name = str(obj.get("kind")).lower(), str(field(obj, "metadata", "name"))
             namespace = str(field(obj, "metadata", "namespace") or "default")
@@ -67,6 +93,7 @@ class Targets:
                 self._kinds[namespace, name] = kind
             elif kind in _WORKLOADS:
                 self._kinds.setdefault((namespace, name), kind)
+        self.calls = tuple(map(self._full_calls, scenario.calls))
 
     def plan(self, plan: FaultPlan) -> FaultPlan:
         """Return a plan with full pod queries, and with the addresses of components."""
@@ -79,13 +106,16 @@ class Targets:
         return FaultPlan(tuple(faults))
 
     def step(self, step: AnyStep) -> AnyStep:
-        """Return a step with full pod queries."""
+        """Return a step with full pod queries, and with the kind and namespace of its object."""
         try:
             if isinstance(step, Exec) and not re.fullmatch(r"[\w.-]*", step.name):
                 return attrs.evolve(step, name=self._query(step.name, step.namespace))
             name = str(getattr(step, "name", ""))
             if name.startswith(SYMBOL) and step.host_field != "name":
                 raise _misplaced(name, "no object: give its name, or use the fault DeletePods")
+            is_of_object = isinstance(step, Delete | Patch | RollBack | Scale | SetImage)
+            if is_of_object and not step.host_field:
+                step = self._of_object(step)
             hosts = getattr(step, step.host_field, "")
             if step.host_field != "nodes" and not isinstance(hosts, str):
                 raise _misplaced(str(hosts), "a list: give a step for each, or a zone")
@@ -93,15 +123,98 @@ class Targets:
         except InvalidScenario as problem:
             raise InvalidScenario(f"{step_text(step)} {problem}", literal=problem.literal) from None
 
-    def check_goal(self, goal: Any) -> None:
-        """Refuse roles and queries, which no condition takes."""
-        for part in parts_of(goal.predicate):
-            name = str(getattr(part, "prefix", getattr(part, "name", "")))
-            # The fields of a user's own condition may mean anything.
-            if type(part).__module__.startswith("kactors.") and re.search("^@|=", name):
-                remedy = "a selector: give a name, or for pods a workload, such as 'deployment/web'"
-                problem = _misplaced(name, remedy)
-                raise InvalidScenario(f"the goal {goal.name!r} {problem}", literal=name)
+    def goal(self, goal: Goal) -> Goal:
+        """Return a goal whose conditions have names, kinds and namespaces in separate fields."""
+        try:
+            predicate = with_leaves(goal.predicate, self._condition)
+        except InvalidScenario as problem:
+            text = f"the goal {goal.name!r} {problem}"
+            raise InvalidScenario(text, literal=problem.literal) from None
+        return goal if predicate == goal.predicate else attrs.evolve(goal, predicate=predicate)
+
+    def _condition(self, part: Predicate) -> Predicate:
+        if not type(part).__module__.startswith("kactors."):
+            return part  # the fields of a user's own condition may mean anything
+        name = str(getattr(part, "prefix", getattr(part, "name", "")))
+        if re.search("^@|=", name):
+            remedy = "a selector: give a name, or for pods a workload, such as 'deployment/web'"
+            raise _misplaced(name, remedy)
+        if isinstance(part, Served | FasterThan):
+            return attrs.evolve(part, service=self._called_name(part.service))
+        if isinstance(part, PodPredicate):
+            return self._of_pods(part)
+        if isinstance(part, Gone) and "/" in part.kind and not name:
+            resource = self._reference(part.kind)[1]
+            return self._of_object(
+                attrs.evolve(part, kind=resource, name=part.kind) if resource else part
+            )
+        return self._of_object(part) if hasattr(part, "namespace") else part
+
+    def _reference(self, text: str) -> tuple[str, str, str]:
+        """Return the namespace, the resource and the name in a text; empty if it has none."""
+        parts = _REFERENCE.fullmatch(text)
+        if parts is None:
+            return "", "", ""
+        namespace, kind, name = parts.groups("")
+        if kind:
+            return (namespace, _plural(kind), name) if _plural(kind) else ("", "", "")
+        # A namespace may have the name of a kind, and then it is meant.
+        if namespace not in self._namespaces and _plural(namespace):
+            return "", _plural(namespace), name
+        return namespace, "", name
+
+    def _of_object(self, part: Any) -> Any:
+        """Return a step or a condition with the kind and namespace from the name of its object."""
+        if "/" not in str(part.name):
+            return part
+        namespace, resource, name = self._reference(part.name)
+        if not name:
+            raise _misplaced(part.name, f"no object: give {_FORMS}")
+        kinds = _POSSIBLE_KINDS.get(type(part))
+        if resource and kinds and resource not in kinds:
+            raise _misplaced(part.name, f"of the wrong kind: name one of the {' or '.join(kinds)}")
+        if not hasattr(part, "kind") or _plural(part.kind) == resource:
+            resource = ""
+        return _filled(attrs.evolve(part, name=name), part.name, namespace=namespace, kind=resource)
+
+    def _of_pods(self, part: Any) -> Any:
+        """Return a condition with the namespace from its prefix, which keeps ``KIND/NAME``."""
+        namespace, _, prefix = part.prefix.partition("/")
+        is_namespace = namespace in self._namespaces and namespace not in _WORKLOADS
+        if "/" not in part.prefix or not (is_namespace or "/" in prefix):
+            namespace, prefix = "", part.prefix  # it may begin with the kind of a custom owner
+        kind, _, name = prefix.partition("/")
+        if name and (resource := _plural(kind)):
+            prefix = name if resource == "pods" else f"{_singular(resource)}/{name}"
+        return _filled(attrs.evolve(part, prefix=prefix), part.prefix, namespace=namespace)
+
+    def _service(self, text: str) -> tuple[str, int | None]:
+        """Return the name by which programs call a Service, and the port if the text has one."""
+        host, port = text, None
+        if parts := _WITH_PORT.fullmatch(text):
+            host, port = parts[1], int(parts[2])
+        if "/" not in host:
+            return host, port
+        namespace, resource, name = self._reference(host)
+        is_service = resource == "services" or (not resource and namespace in self._namespaces)
+        if not is_service:
+            remedy = "give NAME, NAME:PORT or NAMESPACE/NAME, and the path of a URL as 'path'"
+            raise _misplaced(text, f"no Service in a namespace of the scenario: {remedy}")
+        return name if namespace in {"", "default"} else f"{name}.{namespace}", port
+
+    def _full_calls(self, calls: Calls) -> Calls:
+        try:
+            service, port = self._service(calls.service)
+            return _filled(attrs.evolve(calls, service=service), calls.service, port=port)
+        except InvalidScenario as problem:
+            raise InvalidScenario(f"calls {problem}", literal=problem.literal) from None
+
+    def _called_name(self, text: str) -> str:
+        """Return the name under which the calls of a Service are recorded."""
+        name, port = self._service(text)
+        if port and any(calls.service == name and calls.port != port for calls in self.calls):
+            raise _misplaced(text, f"one port, but all calls of a Service count: give {name!r}")
+        return name
 
     def _host_of_step(self, step: AnyStep, name: str) -> str:
         if isinstance(step, EtcdStep):
@@ -220,17 +333,15 @@ class Targets:
 
     def _workload_query(self, text: str, usual_namespace: str) -> str:
         """Return the query for the pods of a workload; empty if the text names something else."""
-        parts = _WORKLOAD.fullmatch(text)
-        if parts is None:
+        namespace, resource, name = self._reference(text)
+        # A namespace may have the name of a workload, and then it is meant.
+        if not name or text in self._namespaces:
             return ""
-        namespace, kind, name = parts.groups()
-        # A namespace may have the name of a workload, or of a kind, and then it is meant.
-        if not namespace and (kind or name) in self._namespaces:
-            return ""
+        kind = resource and _singular(resource)
         if not (namespace or kind or (usual_namespace, name) in self._kinds):
             namespace = next((key[0] for key in self._kinds if key[1] == name), "")
         namespace = namespace or usual_namespace
-        kind = kind or self._kinds.get((namespace, name))
+        kind = kind or self._kinds.get((namespace, name), "")
         return f"{namespace}/?owners={kind}/{name}" if kind in _WORKLOADS else ""
 
     def _is_place_or_component(self, text: str) -> bool:
@@ -258,6 +369,27 @@ class Targets:
         except MalformedSelector as problem:
             raise InvalidScenario(f"has a wrong query: {problem}", literal=text) from problem
         return query
+
+
+def _plural(kind: str) -> str:
+    """Return the resource that a word means for kubectl; empty if it is not built in."""
+    try:
+        return REGISTRY.by_name(kind.lower()).plural
+    except UnknownKind:
+        return ""
+
+
+def _singular(resource: str) -> str:
+    return REGISTRY.by_name(resource).kind.lower()
+
+
+def _filled(part: Any, text: str, **values: Any) -> Any:
+    """Return a value with the fields that a text has given; refuse one that contradicts it."""
+    changes = {name: value for name, value in values.items() if value}
+    for name, value in changes.items():
+        if (own := getattr(part, name)) not in (value, attrs.fields_dict(type(part))[name].default):
+            raise _misplaced(text, f"at odds with the {name} {own!r}: give only one of them")
+    return attrs.evolve(part, **changes)
 
 
 def _misplaced(name: str, remedy: str) -> InvalidScenario:

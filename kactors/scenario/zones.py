@@ -9,7 +9,7 @@ from kactors.cluster.topology import Topology
 from kactors.faults.plan import FaultPlan
 from kactors.faults.zones import Zones, hosts_of
 from kactors.scenario.assertions.absence import Gone
-from kactors.scenario.assertions.predicates import AllOf, AnyOf, Not, Predicate
+from kactors.scenario.assertions.predicates import AllOf, Predicate, with_leaves
 from kactors.scenario.errors import InvalidScenario
 
 if TYPE_CHECKING:
@@ -75,11 +75,10 @@ def _members(value: Any, names: Sequence[str], zones: Zones, sort: str) -> tuple
 
 def condition_of_hosts(predicate: Predicate, nodes: Zones) -> Predicate:
     """Return a condition in which ``Gone("nodes", ZONE)`` is about each node of the zone."""
-    if type(predicate) in {AllOf, AnyOf}:
-        parts = predicate.predicates  # type: ignore[attr-defined]  # both have them
-        return type(predicate)(tuple(condition_of_hosts(part, nodes) for part in parts))  # type: ignore[call-arg]  # likewise
-    if type(predicate) is Not:
-        return Not(condition_of_hosts(predicate.predicate, nodes))
-    if isinstance(predicate, Gone) and predicate.kind == "nodes" and predicate.name in nodes:
-        return AllOf(tuple(for_each_host(predicate, nodes, {})))
-    return predicate
+
+    def of_hosts(part: Predicate) -> Predicate:
+        if isinstance(part, Gone) and part.kind == "nodes" and part.name in nodes:
+            return AllOf(tuple(for_each_host(part, nodes, {})))
+        return part
+
+    return with_leaves(predicate, of_hosts)

@@ -357,3 +357,88 @@ def test_no_pod_is_added_while_a_component_is_cut_off(kind, component):
         "script: [{scale: web, replicas: 2, at: 2}]\n"
         "goals: [{always: {not: {running: [web, 2]}}, until: 8}, {eventually: {running: [web, 2]}}]"
     )
+
+
+def _drawn_in_shop(text):
+    setup = "setup: [{apiVersion: v1, kind: Namespace, metadata: {name: shop}}]"
+    return _scenario(f"{setup}\n{text}").drawn(0)
+
+
+@pytest.mark.parametrize(
+    ("short", "full"),
+    [
+        ("ready: statefulset/db", "ready: db, kind: statefulsets"),
+        ("ready: shop/web", "ready: web, namespace: shop"),
+        ("ready: shop/sts/db", "ready: db, kind: statefulsets, namespace: shop"),
+        ("not: {rolloutFailed: Deployment/web}", "not: {rolloutFailed: web}"),
+        ("completed: shop/job/once", "completed: once, namespace: shop"),
+        ("gone: shop/svc/web", "gone: services, name: web, namespace: shop"),
+        ("gone: [pods, shop/db-0]", "gone: pods, name: db-0, namespace: shop"),
+        ("pending: shop/web", "pending: web, namespace: shop"),
+        ("restarts: shop/deploy/web", "restarts: deployment/web, namespace: shop"),
+        ("onePodEach: shop/cluster/pg", "onePodEach: cluster/pg, namespace: shop"),
+        ("served: 'shop/web:8080'", "served: web.shop"),
+        ("fasterThan: [default/web, 1]", "fasterThan: [web, 1]"),
+    ],
+)
+def test_a_condition_takes_the_kind_and_namespace_in_its_name(short, full):
+    drawn = _drawn_in_shop(f"goals: [always: {{{short}}}]")
+    written = _scenario(f"goals: [always: {{{full}}}]")
+    assert drawn.goals[0].predicate == written.goals[0].predicate
+
+
+@pytest.mark.parametrize(
+    ("short", "full"),
+    [
+        (
+            "scale: shop/sts/db, replicas: 2",
+            "scale: db, kind: statefulsets, namespace: shop, replicas: 2",
+        ),
+        ("delete: service/web", "delete: web, kind: services"),
+        ("rollBack: shop/deployment/web", "rollBack: web, namespace: shop"),
+    ],
+)
+def test_a_step_takes_the_kind_and_namespace_in_its_name(short, full):
+    drawn = _drawn_in_shop(f"script: [{{{short}, at: 1}}]")
+    assert drawn.script == _scenario(f"script: [{{{full}, at: 1}}]").script
+
+
+@pytest.mark.parametrize(
+    ("text", "service", "port"),
+    [
+        ("shop/web", "web.shop", 80),
+        ("rabbitmq:5672", "rabbitmq", 5672),
+        ("shop/svc/web:8080", "web.shop", 8080),
+        ("fd00::1", "fd00::1", 80),
+    ],
+)
+def test_calls_take_a_namespace_and_a_port(text, service, port):
+    assert _drawn_in_shop(f"calls: ['{text}']").calls == (names.Calls(service, port=port),)
+
+
+@pytest.mark.parametrize(
+    ("text", "remedy"),
+    [
+        ("calls: [web/health]", "the path of a URL as 'path'"),
+        ("calls: ['http://web:80/']", "the path of a URL as 'path'"),
+        ("calls: [{service: 'web:81', port: 82}]", "at odds with the port 82"),
+        ("calls: ['web:81', 'web:82']\ngoals: [always: {served: 'web:81'}]", "give 'web'"),
+        ("goals: [always: {ready: shop/web, namespace: other}]", "at odds with the namespace"),
+        ("goals: [always: {completed: deployment/web}]", "one of the jobs"),
+        ("script: [{delete: shop/deplyment/web, at: 1}]", "NAMESPACE/KIND/NAME"),
+    ],
+)
+def test_a_name_that_cannot_be_meant_is_refused(text, remedy):
+    with pytest.raises(BrokenFile, match=remedy):
+        _scenario(text)
+
+
+@pytest.mark.slow
+def test_a_step_that_does_not_end_is_reported_in_words_and_without_advice():
+    script = "script: [{drainInTurn: [n1, n2], at: 1, patience: 0.5}]\nchaos: 3"
+    (violation,) = _scenario(script, "{masters: 1, nodes: 2, dnsReplicas: 0}").run().violations
+    assert violation.text == (
+        "the step DrainInTurn 2 nodes was not carried out: "
+        "it had not ended after its patience of 0.5 s"
+    )
+    assert violation.signature == "liveness: step DrainInTurn"

@@ -6,7 +6,7 @@ in a `View`. It never sends a message and has no state. One that names objects a
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import ClassVar, Final
 
@@ -639,6 +639,15 @@ class NothingWritten(Predicate):
 def leaves_of(predicate: Predicate) -> list[Predicate]:
     """Return the predicates in a predicate that combine no others."""
     return [part for part in parts_of(predicate) if not isinstance(part, (AllOf, AnyOf, Not))]
+
+
+def with_leaves(predicate: Predicate, change: Callable[[Predicate], Predicate]) -> Predicate:
+    """Return a predicate with ``change(part)`` for each part that combines no others."""
+    if isinstance(predicate, (AllOf, AnyOf)) and type(predicate) in {AllOf, AnyOf}:
+        return type(predicate)(tuple(with_leaves(part, change) for part in predicate.predicates))
+    if type(predicate) is Not:
+        return Not(with_leaves(predicate.predicate, change))
+    return change(predicate)
 
 
 def parts_of(predicate: Predicate) -> Iterator[Predicate]:
