@@ -132,7 +132,7 @@ class Targets:
             raise InvalidScenario(text, literal=problem.literal) from None
         return goal if predicate == goal.predicate else attrs.evolve(goal, predicate=predicate)
 
-    def _condition(self, part: Predicate) -> Predicate:
+    def _condition(self, part: Predicate) -> Any:
         if not type(part).__module__.startswith("kactors."):
             return part  # the fields of a user's own condition may mean anything
         name = str(getattr(part, "prefix", getattr(part, "name", "")))
@@ -205,9 +205,10 @@ class Targets:
     def _full_calls(self, calls: Calls) -> Calls:
         try:
             service, port = self._service(calls.service)
-            return _filled(attrs.evolve(calls, service=service), calls.service, port=port)
+            with_port: Calls = _filled(calls, calls.service, port=port)
         except InvalidScenario as problem:
             raise InvalidScenario(f"calls {problem}", literal=problem.literal) from None
+        return attrs.evolve(with_port, service=service)
 
     def _called_name(self, text: str) -> str:
         """Return the name under which the calls of a Service are recorded."""

@@ -425,7 +425,7 @@ def test_calls_take_a_namespace_and_a_port(text, service, port):
         ("calls: ['web:81', 'web:82']\ngoals: [always: {served: 'web:81'}]", "give 'web'"),
         ("goals: [always: {ready: shop/web, namespace: other}]", "at odds with the namespace"),
         ("goals: [always: {completed: deployment/web}]", "one of the jobs"),
-        ("script: [{delete: shop/deplyment/web, at: 1}]", "NAMESPACE/KIND/NAME"),
+        ("script: [{delete: shop/nothing/web, at: 1}]", "NAMESPACE/KIND/NAME"),
     ],
 )
 def test_a_name_that_cannot_be_meant_is_refused(text, remedy):
