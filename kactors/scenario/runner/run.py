@@ -66,7 +66,6 @@ _OVERTIME: Final = 3
 _CATCH_UP_S: Final = 180
 #: Maximum pods that an outcome explains.
 _PODS_MAX = 50
-#: A step with a longer text is named by its summary.
 #: In the last run without faults, the user's programs are slower, and steps begin later.
 _SLOWER: Final = Uniform(0.02, 0.1)
 _LATER_S: Final = 3.0
