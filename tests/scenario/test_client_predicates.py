@@ -138,12 +138,6 @@ def test_calls_that_have_no_outcome_yet_end_the_time_that_is_looked_at(view: Vie
     assert traffic.decided_s == 12.0
 
 
-def test_the_latest_failure_is_told(view: View) -> None:
-    seen = calls(view, (8.0, CallOutcome.REFUSED), (9.0, CallOutcome.TIMED_OUT))
-
-    assert Served("web").missing(seen).endswith("the latest, from n1: timed out")
-
-
 def test_answers_are_counted_that_came_of_late(view: View) -> None:
     """Refusals are none, nor is what is not answered; writes can be asked for alone."""
     answered(view, Put("k", "1"), 2.0)

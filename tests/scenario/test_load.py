@@ -30,17 +30,18 @@ from tests.seeds import usually
 #: Each outage, with words of its first violation or of the causes of that.
 OUTAGES = {
     "agent-lists-pods": "of the CPU time was requested for list pods by agent",
-    "dns-hides-outage": "the name web was not resolved",
+    "dns-hides-outage": "had not read the API yet",
     "etcd-full": "database space exceeded",
     "large-resource-watched": "watch routetables by agent",
-    "master-lost-at-load": "the processor of m1 was saturated",
+    "master-lost-at-load": "of the CPU time was requested for list pods by tools",
     "million-events": "killed for lack of memory",
     "operator-without-cache": "list pods by operator",
     "recovery-herd": "GiB were used for list pods by agent",
     "webhook-hangs": "policy.example.com",
 }
-#: The cheapest outage for each cause: a full etcd, watches, memory, lists and a webhook.
+#: The cheapest outage for each cause: the DNS, a full etcd, watches, memory, lists and a webhook.
 CHEAP = (
+    "dns-hides-outage",
     "etcd-full",
     "large-resource-watched",
     "million-events",
@@ -76,7 +77,7 @@ def test_an_outage_violates_a_goal_and_its_remedy_holds(name: str) -> None:
             for one in (name, f"{name}-remedy")
         )
     violation = outage[0]
-    lines = [violation.text, *(line for why in violation.why for line in why.lines())]
+    lines = [violation.text, *violation.explanation.lines()]
 
     assert violation.by == "goal"
     assert OUTAGES[name] in "\n".join(lines)

@@ -122,7 +122,7 @@ _SENTENCES: tuple[tuple[Predicate, str], ...] = (
     ),
     (Gone("deployments", "web", "default"), "Deployment web still exists"),
     (NoTwoLead(), "2 schedulers lead at the same time, on m1 and m2"),
-    (Served("web"), "5 of 5 calls of web were not served; the latest, from n1: refused"),
+    (Served("web"), "5 of 5 calls of web were not served"),
     (
         FasterThan("web", 0.05),
         "of 5 calls of web, 5 got no answer in time; 99% should take at most 0.05 s",

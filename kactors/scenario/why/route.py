@@ -223,6 +223,8 @@ class Route:
                 text = f"pod {life.called} was not reached" if life else "no answer came"
                 return self._link(text, self._delay(obstacle.pod_uid, obstacle.host))
             case Stop.DNS_NOT_SYNCED:
+                if life and (restart := loss_of(records, life, self._at_s)):
+                    self.further = Explanation(triggers=(restart,))
                 lag = silence(records, obstacle.host, *self._span)
                 return self._link(
                     f"the DNS server on {obstacle.host} had not read the API yet", lag
