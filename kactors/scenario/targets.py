@@ -85,10 +85,13 @@ class Targets:
         #: The kind of each workload and of each pod without one, by its namespace and name.
         self._kinds: dict[tuple[str, str], str] = {}
         self._namespaces = {"default", "kube-system"}
+        #: Each object's namespace and ``KIND/NAME``, by which a condition names an owner of pods.
+        self._owners: set[tuple[str, str]] = set()
         for obj in scenario.objects:
             kind, name = str(obj.get("kind")).lower(), str(field(obj, "metadata", "name"))
             namespace = str(field(obj, "metadata", "namespace") or "default")
             self._namespaces.add(name if kind == "namespace" else namespace)
+            self._owners.add((namespace, f"{kind}/{name}"))
             if kind == "pod":
                 self._kinds[namespace, name] = kind
             elif kind in _WORKLOADS:
@@ -180,7 +183,8 @@ class Targets:
     def _of_pods(self, part: Any) -> Any:
         """Return a condition with the namespace from its prefix, which keeps ``KIND/NAME``."""
         namespace, _, prefix = part.prefix.partition("/")
-        is_namespace = namespace in self._namespaces and namespace not in _WORKLOADS
+        is_owner = namespace in _WORKLOADS or (part.namespace, part.prefix) in self._owners
+        is_namespace = namespace in self._namespaces and not is_owner
         if "/" not in part.prefix or not (is_namespace or "/" in prefix):
             namespace, prefix = "", part.prefix  # it may begin with the kind of a custom owner
         kind, _, name = prefix.partition("/")

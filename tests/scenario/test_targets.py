@@ -388,6 +388,15 @@ def test_a_condition_takes_the_kind_and_namespace_in_its_name(short, full):
 
 
 @pytest.mark.parametrize(
+    ("prefix", "namespace"), [("kafka/main", "kafka"), ("kafka/kafka/main", "default")]
+)
+def test_a_custom_owner_of_pods_may_have_the_name_of_a_namespace(prefix, namespace):
+    goal = names.Always("up", names.Running(prefix, 1, namespace))
+    scenario = tiny(workload=[_object("Kafka", "main", "kafka")], goals=[goal])
+    assert scenario.drawn(0).goals[0].predicate == names.Running("kafka/main", 1, "kafka")
+
+
+@pytest.mark.parametrize(
     ("short", "full"),
     [
         (
