@@ -223,17 +223,18 @@ class Scenario:
         self._check_kinds()
         objects = self.objects
         check_sizes(self, objects)
-        check_behaviours(objects, self.script)
         self._check_names()
         self._check_controllers()
         self._check_clients()
         targets = Targets(self)
+        script = tuple(map(targets.step, self.script))
+        check_behaviours(objects, script)
         if isinstance(self.faults, FaultPlan):
             self._check_plan(targets.plan(self.faults))
         for goal in self.goals:
             targets.goal(goal)
         self._check_later_seeds()
-        for step in map(targets.step, self.script):
+        for step in script:
             if step.at_s > self.chaos_s:
                 raise InvalidScenario(
                     f"{step_text(step)} begins after chaos has ended, at {self.chaos_s:g} s: "

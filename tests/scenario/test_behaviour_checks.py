@@ -41,6 +41,7 @@ def test_an_annotation_without_effect_is_warned_of() -> None:
 def test_a_patch_may_set_the_annotations_of_its_kind(kind: str, key: str) -> None:
     patch = {"metadata": {"annotations": {f"behaviour.kactors.dev/{key}": "5"}}}
     assert tiny(script=(Patch("web", kind=kind, patch=patch, at_s=1),))  # and has not warned
+    assert tiny(script=(Patch(f"{kind}/web", patch=patch, at_s=1),))
 
 
 @pytest.mark.parametrize(
