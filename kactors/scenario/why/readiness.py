@@ -31,6 +31,12 @@ def is_ready(pod: Object) -> bool:
     return is_true(pod, "Ready") and not is_being_deleted(pod)
 
 
+def keeps_old_pods(workload: Object) -> bool:
+    """Return whether the strategy of a StatefulSet or a DaemonSet leaves pods out of a rollout."""
+    update = field(workload, "spec", "updateStrategy", default={})
+    return update.get("type") == "OnDelete" or bool(field(update, "rollingUpdate", "partition"))
+
+
 def _template_of(owner: Object) -> object:
     """Return a template of pods, in a form that is equal for a Deployment and its ReplicaSet."""
     template = field(owner, "spec", "template", default={})
@@ -59,6 +65,7 @@ class Readiness:
     Args:
         lives: the pods that the workload has had.
         wanted: the number of pods that it needs; by default its replicas at each time.
+        counts_old: whether old pods will do while the workload holds its rollout back on purpose.
 
     Attributes:
         onset: the change with which it has last ceased to be whole, or else its first one.
@@ -72,11 +79,13 @@ class Readiness:
         lives: Sequence[PodLife],
         at_s: float,
         wanted: int | None,
+        *,
+        counts_old: bool,
     ) -> None:
         self.onset: Change | None = None
         self.rollout: Change | None = None
         self._records, self._at_s, self._wanted = records, at_s, wanted
-        self._is_job = kind_of(workload) == "Job"
+        self._is_job, self._counts_old = kind_of(workload) == "Job", counts_old
         self._replicas, self._whole_since_s = 1, inf
         self._templates = {uid_of(life.last): self._first_template(life) for life in lives}
         self._losses: list[_Loss] = []
@@ -135,7 +144,10 @@ class Readiness:
         if field(workload, "spec", "template") is None:  # a CronJob, which updates no pods
             return
         template = _template_of(workload)
-        self._updated = {uid for uid, own in self._templates.items() if own == template}
+        if self._counts_old and (workload["spec"].get("paused") or keeps_old_pods(workload)):
+            self._updated = set(self._templates)
+        else:
+            self._updated = {uid for uid, own in self._templates.items() if own == template}
         if change.before and _template_of(change.before) != template:
             self.rollout = change
 

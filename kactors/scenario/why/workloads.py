@@ -44,7 +44,7 @@ from kactors.scenario.why.objects import (
     workload_of,
     write,
 )
-from kactors.scenario.why.readiness import Readiness, is_ready
+from kactors.scenario.why.readiness import Readiness, is_ready, keeps_old_pods
 from kactors.scenario.why.records import Key, Records, container_statuses
 from kactors.scenario.why.refusals import not_created, refusal
 from kactors.scenario.why.scheduling import claims_of, node_choice
@@ -158,7 +158,9 @@ class Shortage:
         if wanted is None and self._kind == "DaemonSet":
             nodes = other_nodes(records, self._workload["spec"]["template"], (), at_s)
             wanted = len({*nodes, *(life.node for life in self._active if life.node)})
-        self._readiness = Readiness(records, self._workload, self.lives, at_s, wanted)
+        self._readiness = Readiness(
+            records, self._workload, self.lives, at_s, wanted, counts_old=counts_old or is_outage
+        )
 
     def explanation(self) -> Explanation:
         """Return what the workload has lost, and what keeps it from getting that back."""
@@ -305,8 +307,7 @@ class Shortage:
         spec = self._workload["spec"]
         if spec.get("paused"):
             yield self._setting("is paused", ("paused",), "remove it")
-        update = spec.get("updateStrategy") or {}
-        if update.get("type") == "OnDelete" or field(update, "rollingUpdate", "partition"):
+        if keeps_old_pods(self._workload):
             advice = "use RollingUpdate without a partition"
             yield self._setting("keeps old pods in a rollout", ("updateStrategy",), advice)
         elif spec.get("podManagementPolicy") == "OrderedReady":

@@ -1338,6 +1338,27 @@ HISTORIES = {
         ),
         *WORKLOADS["paused"][1:],
     ),
+    "killed in a paused rollout": (
+        unserved(
+            web(),
+            Patch("web", patch={"spec": {"paused": True}}, at_s=3),
+            rollout(),
+            KILLS,
+            after=25,
+        ),
+        *KILLED,
+        "Blocker: Deployment web has only one replica",
+        "Change: spec.replicas of Deployment web: run two on different nodes",
+    ),
+    "killed in a rollout with a partition": (
+        unready(
+            with_spec(web(2, stateful_set), updateStrategy={"rollingUpdate": {"partition": 1}}),
+            SetImage("web", image="web:2", kind="statefulsets", at_s=5),
+            KILLS,
+            after=25,
+        ),
+        *KILLED,
+    ),
     "a StatefulSet that does not roll back": (
         unready(
             web(2, stateful_set),
