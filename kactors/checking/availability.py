@@ -12,7 +12,7 @@ _MOST_CLIENTS: Final = 3
 #: Maximum problems reported for a service.
 _PROBLEMS_MAX: Final = 3
 #: The random end of a pod's name, in which the same problem differs from run to run.
-_POD_SUFFIX: Final = re.compile(r"(\bpod \S+)-\w{5}(?![\w-])")
+_POD_SUFFIX: Final = re.compile(r"(\bpod \S+)-[bcdfghj-np-tv-xz24-9]{5}(?![\w-])")
 
 
 @classes.frozen(kw_only=True)

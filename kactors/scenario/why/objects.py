@@ -301,8 +301,8 @@ def differences(
     """Yield the differences between two states of an object: path, old and new value, redacted."""
     if before == after or path in _SKIPPED:
         return
-    if path.endswith((".annotations", ".labels")):  # the first or the last is one like any other
-        before, after = before or {}, after or {}
+    if path.endswith(("metadata.annotations", "metadata.labels")):
+        before, after = before or {}, after or {}  # so that the first one is told like any other
     if isinstance(before, dict) and isinstance(after, dict):
         for key in sorted({**before, **after}):
             inner = f"{path}.{key}" if path else key

@@ -129,7 +129,8 @@ def _rules(
         # A budget with room for an eviction is not at fault while some of its pods are not ready.
         needed = re.search(r"needs (\d+) healthy", message)
         has_room = needed is not None and int(needed[1]) < _replicas_under(records, budget, at_s)
-        advice = "" if has_room else "let it allow an eviction, or run more replicas"
+        is_innocent = has_room or "being processed" in message
+        advice = "" if is_innocent else "let it allow an eviction, or run more replicas"
         yield budget, ("spec", key), advice
     if policy := named("validatingadmissionpolicies", r"ValidatingAdmissionPolicy '(.+?)'"):
         yield policy, ("spec", "validations"), "let it admit the object, or make that comply"

@@ -14,7 +14,8 @@ from typing import Final
 
 import attrs
 
-from kactors.api.meta import is_being_deleted, name_of, namespace_of, uid_of
+from kactors.api.labels import LabelSelector
+from kactors.api.meta import is_being_deleted, labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
 from kactors.cluster.simulated import ADMIN_HOST
@@ -382,9 +383,23 @@ class Route:
         # One policy that allows the call is enough, and a default that denies all should stay so.
         with_rules = [policy for policy in policies if policy["spec"].get(part)]
         advice = f"allow this client and port {obstacle.port}"
-        for policy in with_rules or policies:
+        isolated = records.pod(obstacle.pod_uid if part == "ingress" else obstacle.client_uid)
+        deletion = self._deletion_of_rules(isolated, part)
+        for policy in with_rules or ([] if deletion else policies):
             cause = by_field(records, cause, policy, ("spec", part), self._span[1], advice)
-        return cause
+        return cause if cause.origin else attrs.evolve(cause, cause=deletion or cause.cause)
+
+    def _deletion_of_rules(self, pod: Object, part: str) -> Cause | None:
+        """Return the latest deletion of a NetworkPolicy that had allowed some calls of a pod."""
+        records, at_s, deletions = self._records, self._span[1], []
+        for namespace, name in records.names("networkpolicies"):
+            key = ("networkpolicies", namespace, name)
+            if namespace == namespace_of(pod) and not records.state(*key, at_s):
+                spec = records.last_state(key, at_s).get("spec") or {}
+                selector = LabelSelector.from_object(spec.get("podSelector") or {})
+                if spec.get(part) and selector.matches(labels_of(pod)):
+                    deletions.append(absence(records, key, at_s))
+        return max(filter(None, deletions), key=lambda cause: cause.at_s or 0.0, default=None)
 
     # -- stale rules -----------------------------------------------------------------------
 

@@ -30,6 +30,7 @@ from kactors.scenario import (
     Constant,
     Cordon,
     Crash,
+    Delete,
     DeletePods,
     Drain,
     FasterThan,
@@ -1536,6 +1537,17 @@ CALLS = {
         "Blocker: the NetworkPolicies deny and open forbid the call to pod web-* (2 in all)",
         "Blocker: because the step Apply NetworkPolicy deny, NetworkPolicy open began",
         "Change: spec.ingress of NetworkPolicy open: allow this client and port 8080",
+    ),
+    "allowing policy deleted": (
+        unserved(
+            web(**ON_N1),
+            policy(policyTypes=["Ingress"]),
+            with_spec(WRONG_PORT, ingress=[{}]),
+            Delete("open", kind="networkpolicies", at_s=5),
+        ),
+        "Trigger: the step Delete open began",
+        "Trigger: kubernetes-admin deleted NetworkPolicy open",
+        "Trigger: NetworkPolicy deny forbids the call to pod web-* (2 in all)",
     ),
     "selector changed": (
         unserved(
