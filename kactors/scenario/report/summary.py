@@ -68,7 +68,8 @@ def _finding(outcome: Outcome, group: FindingGroup) -> str:
     parts = []
     for violation in group.violations:
         note = tag("small", escape(f"{outcome.finding_of(violation).id}, {violation.at_s:.6g} s"))
-        parts.append(tag("p", tag("b", escape(violation.text)) + note))
+        is_told = len(group.violations) == 1 and group.headline.endswith(violation.text)
+        parts.append(tag("p", note if is_told else tag("b", escape(violation.text)) + note))
         if violation.explanation not in explained:
             explained.append(violation.explanation)
             parts.append(draw_explanation(violation.explanation))
