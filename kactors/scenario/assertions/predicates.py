@@ -29,6 +29,7 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.ground_truth import Name
 from kactors.scenario.runner.known_objects import WORKLOADS, did_you_mean
 from kactors.scenario.runner.view import View
+from kactors.scenario.why.containers import unreported_ends
 from kactors.scenario.why.explanation import Explanation
 from kactors.scenario.why.lives import PodLife, lives_in, pod_deletion
 from kactors.scenario.why.nodes import master_troubles, not_ready
@@ -444,8 +445,12 @@ class Running(PodPredicate):
         return f"{len(uids)} of {self.pods} pods named {self.prefix}* run on nodes that are up"
 
     def explanation(self, view: View, records: Records) -> Explanation:
-        """Explain why the workloads have too few pods."""
-        return self._shortages(view, records, self.pods)
+        """Explain why the workloads have too few pods, even before the API has heard of that."""
+        running = {container.pod_uid for container in view.running}
+        idle = (life for life in self._lives(view, records) if uid_of(life.last) not in running)
+        ends = ((life, end) for life in idle for end in unreported_ends(records, life))
+        shortages = self._shortages(view, records, self.pods)
+        return Explanation.merged([shortages, about_pods(records, ends)])
 
 
 @classes.frozen(repr=False)

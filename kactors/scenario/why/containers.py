@@ -55,6 +55,16 @@ def restarts(records: Records, life: PodLife, *, last: int) -> Iterator[tuple[fl
         yield at_s, name, container_end(records, life, name, attempt)
 
 
+def unreported_ends(records: Records, life: PodLife) -> Iterator[Cause]:
+    """Yield the ends that the status of a pod still lacks, given that nothing runs in that pod."""
+    now_s = records.now_s
+    if not life.exists or life.mark or host_down(records, life.node, now_s, now_s):
+        return  # which is a loss of its own
+    for status in field(life.last, "status", "containerStatuses", default=()):
+        if "running" in (status.get("state") or {}):
+            yield container_end(records, life, status["name"], status.get("restartCount", 0))
+
+
 def container_end(records: Records, life: PodLife, name: str, attempt: int) -> Cause:
     """Return the end of one instance of a container, with its causes.
 

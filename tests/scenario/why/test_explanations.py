@@ -1428,6 +1428,11 @@ HISTORIES = {
         "Blocker: pod web is being deleted",
         "Change: metadata.finalizers of pod web: remove it, or run its controller",
     ),
+    "killed before the kubelet has reported it": (
+        failure(Running("web", 1), web(), KILLS, after=19, until=23),
+        "Trigger: the fault KillContainers('default/app=web?count=1') began",
+        "Trigger: container web of pod web-* was killed",
+    ),
     "a new image for a sidecar": (
         failure(
             Restarts("db"),

@@ -4,8 +4,8 @@
 things that look guilty. `document` writes the scenario and its twin without the cause, `cases` runs
 them, and `judge` compares the explanation with what was planted.
 
-The causes were split by lot. Explanations are developed with the first half. The second is blind:
-its figures mean something only as long as nobody who works on the explanations reads it.
+The causes were split by lot. Explanations were developed with the first half, and measured with the
+second. Both are tests now, so a further blind measurement needs new causes.
 
     python -m tests.scenario.why.planted first 0 43 --twins
 

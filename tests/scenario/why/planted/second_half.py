@@ -1,4 +1,4 @@
-"""The blind half of the causes. Do not read on if you work on the explanations."""
+"""The half of the causes with which the explanations were not developed."""
 
 from tests.scenario.why.planted.document import ABSENT, holder, involved, planted, trigger
 from tests.scenario.why.planted.draft import (

@@ -8,9 +8,7 @@ from tests.scenario.why.planted import judge
 from tests.scenario.why.planted.cases import case_of, causes_of, run_case
 from tests.seeds import usually
 
-HALVES = ("first",)
-
-CAUSES = [cause for half in HALVES for cause in causes_of(half)]
+CAUSES = [*causes_of("first"), *causes_of("second")]
 
 
 @pytest.mark.slow
@@ -37,7 +35,6 @@ def test_each_case_differs_from_its_twin_and_has_a_distraction():
         assert len(case.wrong_patterns) in {1, 2}, cause.name
 
 
-@pytest.mark.skipif("second" not in HALVES, reason="the second half is still blind")
 def test_the_causes_are_split_by_lot():
     names = sorted(cause.name for cause in CAUSES)
     Random(121).shuffle(names)
