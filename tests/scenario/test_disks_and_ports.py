@@ -53,7 +53,8 @@ ROLLOUT = SetImage("app", image="app:2", at_s=1)
 def test_a_rollout_with_a_zonal_disk_hangs_and_names_multi_attach():
     outcome = with_volume(ROLLOUT, zonal_disks())
     assert "Multi-Attach error" in outcome.violations[0].text
-    assert "strategy Recreate" in outcome.violations[0].text
+    (change,) = outcome.violations[0].explanation.edits
+    assert (change.field, "Recreate" in change.text) == ("spec.strategy", True)
 
 
 @pytest.mark.slow
@@ -107,5 +108,5 @@ def test_the_only_port_of_a_service_is_called():
 
 @pytest.mark.slow
 def test_a_port_that_the_service_lacks_is_named():
-    text = call_database(5432, 9187).violations[0].text
-    assert "Service db has no port 80, only 5432, 9187" in text
+    (blocker,) = call_database(5432, 9187).violations[0].explanation.blockers
+    assert "Service db has no port 80, only 5432 and 9187" in blocker.text

@@ -126,7 +126,7 @@ def test_a_command_in_a_pod_gives_its_output_or_fails_its_step(outcome):
 
     assert (good.done, good.output) == (True, "two words\n")
     assert (bad.done, bad.tries) == (False, 1)
-    assert "exit status 4: broken" in violation(outcome, "Exec(").text
+    assert "exit status 4: broken" in violation(outcome, "the step Exec").text
 
 
 @pytest.mark.slow

@@ -24,7 +24,6 @@ from kactors.apiserver.authentication.user import User
 from kactors.apiserver.server import ApiServer
 from kactors.faults.checks import as_call
 from kactors.faults.fault import Fault
-from kactors.faults.network import Reset
 from kactors.faults.network_fault import NetworkFault
 from kactors.faults.when import matches_address
 from kactors.node.runtime.cri import ContainerStatus
@@ -185,6 +184,8 @@ class FaultPeriod:
 
     def resets(self, host: str, other: str) -> bool:
         """Return whether the fault resets the connections between two hosts."""
+        from kactors.faults.network import Reset  # which a small scenario does not load
+
         return isinstance(self.fault, Reset) and _joins(
             self.fault.source, self.fault.target, host, other
         )
