@@ -513,6 +513,10 @@ class Records:
             for at_ns, event in self._events.get((kind, namespace, name), ())
         ]  # fmt: skip
 
+    def has_event(self, key: Key, reason: str) -> bool:
+        """Return whether `events` has one with a reason; this is cheap, as it masks nothing."""
+        return any(event.get("reason") == reason for _, event in self._events.get(key, ()))
+
     def rejections(self, uid: str, at_s: float) -> Rejections | None:
         """Return the latest attempt to schedule a pod that had failed by a time."""
         attempts = reversed(self._rejections.get(uid, ()))

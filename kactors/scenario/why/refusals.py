@@ -41,9 +41,12 @@ def not_created(records: Records, namespace: str, name: str, at_s: float = inf) 
     for kind in ("ReplicaSet", "StatefulSet", "DaemonSet", "Job", "ReplicationController"):
         for owner in records.objects(f"{kind.lower()}s", namespace, at_s):
             names = (name_of(owner), *(reference["name"] for reference in owners_of(owner)))
+            key = (kind, namespace, names[0])
+            if name not in names or not records.has_event(key, "FailedCreate"):
+                continue
             events = [
                 event
-                for event in (records.events(kind, namespace, names[0]) if name in names else ())
+                for event in records.events(*key)
                 if event.reason in {"FailedCreate", "SuccessfulCreate"} and event.at_s <= at_s
             ]
             if events and events[-1].reason == "FailedCreate" and _lacks_pods(records, owner, at_s):
