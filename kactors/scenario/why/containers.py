@@ -100,7 +100,7 @@ def _instance(
     records: Records, life: PodLife, name: str, attempt: int
 ) -> tuple[float, float, Object]:
     """Return a time before the start of an instance, one after its end, and its last status."""
-    since_s = -inf
+    since_s = records.seconds(life.changes[0].at_ns)
     has_earlier_ended = attempt == 0
     for change in life.changes:
         for status in container_statuses(change.after or {}):

@@ -6,7 +6,7 @@ and for which pod, policy or link.
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from itertools import islice
 from math import inf
@@ -14,7 +14,6 @@ from typing import Final
 
 import attrs
 
-from kactors.api.labels import LabelSelector
 from kactors.api.meta import is_being_deleted, labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
@@ -22,6 +21,7 @@ from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.traffic import Call, CallOutcome, service_named
 from kactors.faults.when import matches, matches_address, may_cross
 from kactors.node.proxy.dataplane import NETWORK_ACTOR, Attempt
+from kactors.node.proxy.network_policy import EGRESS, INGRESS, PolicyPeer, forbidding
 from kactors.node.proxy.obstacle import Obstacle, Stop
 from kactors.node.runtime.addresses import declares, ports_of
 from kactors.plain_text import listed
@@ -58,6 +58,8 @@ _UNKNOWN: Final = ", for an unknown reason"
 #: In a healthy cluster, every proxy has heard of a deleted pod after this time.
 _PROPAGATION_S: Final = 2.0
 _MOMENT_S: Final = 1e-6
+#: An address that stands for any client outside of the cluster.
+_OUTSIDE_IP: Final = "192.0.2.1"
 #: A client of the API may take this long to replace a connection that has died, and to catch up.
 _RECONNECTION_S: Final = 60.0
 _DNS: Final = ("kube-system", "kube-dns")
@@ -383,21 +385,46 @@ class Route:
         # One policy that allows the call is enough, and a default that denies all should stay so.
         with_rules = [policy for policy in policies if policy["spec"].get(part)]
         advice = f"allow this client and port {obstacle.port}"
-        isolated = records.pod(obstacle.pod_uid if part == "ingress" else obstacle.client_uid)
-        deletion = self._deletion_of_rules(isolated, part)
-        for policy in with_rules or ([] if deletion else policies):
-            cause = by_field(records, cause, policy, ("spec", part), self._span[1], advice)
-        return cause if cause.origin else attrs.evolve(cause, cause=deletion or cause.cause)
+        by_rules = cause
+        for policy in with_rules or policies:
+            by_rules = by_field(records, by_rules, policy, ("spec", part), self._span[1], advice)
+        deletion = self._deletion_of_permission(policies, life.last if life else {})
+        step = by_rules.origin
+        if deletion is None or (step and (step.at_s or 0.0) > (deletion.at_s or 0.0)):
+            return by_rules
+        return attrs.evolve(cause, cause=deletion)
 
-    def _deletion_of_rules(self, pod: Object, part: str) -> Cause | None:
-        """Return the latest deletion of a NetworkPolicy that had allowed some calls of a pod."""
-        records, at_s, deletions = self._records, self._span[1], []
+    def _deletion_of_permission(self, policies: list[Object], server: Object) -> Cause | None:
+        """Return the latest deletion of a NetworkPolicy that would have allowed the call."""
+        records, obstacle, at_s = self._records, self._obstacle, self._span[1]
+        client = records.pod(obstacle.client_uid)
+        if obstacle.stop is Stop.INGRESS_POLICY:
+            node = records.last_state(("nodes", "", obstacle.node), at_s)
+            addresses = field(node, "status", "addresses", default=())
+            own = (one["address"] for one in addresses if one["type"] == "InternalIP")
+            ip = field(client, "status", "podIP") or next(own, _OUTSIDE_IP)
+            direction, pod, peer = INGRESS, server, PolicyPeer(ip, client or None)
+        else:
+            direction, pod, peer = EGRESS, client, PolicyPeer(obstacle.ip, server or None)
+
+        def labels(namespace: str) -> Mapping[str, str]:
+            return labels_of(records.state("namespaces", "", namespace, at_s))
+
+        deletions = []
         for namespace, name in records.names("networkpolicies"):
             key = ("networkpolicies", namespace, name)
-            if namespace == namespace_of(pod) and not records.state(*key, at_s):
-                spec = records.last_state(key, at_s).get("spec") or {}
-                selector = LabelSelector.from_object(spec.get("podSelector") or {})
-                if spec.get(part) and selector.matches(labels_of(pod)):
+            deleted = {} if records.state(*key, at_s) else records.last_state(key, at_s)
+            if deleted and namespace == namespace_of(pod):
+                forbidders = forbidding(
+                    [*policies, deleted],
+                    direction,
+                    pod,
+                    peer,
+                    (obstacle.port, obstacle.protocol),
+                    target=server or None,
+                    namespace_labels=labels,
+                )
+                if not forbidders:
                     deletions.append(absence(records, key, at_s))
         return max(filter(None, deletions), key=lambda cause: cause.at_s or 0.0, default=None)
 

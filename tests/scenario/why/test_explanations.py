@@ -1433,6 +1433,22 @@ HISTORIES = {
         "Trigger: the fault KillContainers('default/app=web?count=1') began",
         "Trigger: container web of pod web-* was killed",
     ),
+    "an unreported exit, on a host that was down before the pod came": (
+        failure(
+            Running("web", 1),
+            Bounce("n1", start=At(1), end=For(2)),
+            Apply([web(behaviour={"run-seconds": 10, "exit-code": 1}, **ON_N1)], at_s=15),
+            after=20,
+            until=30,
+        ),
+        "Trigger: the step Apply Deployment web began",
+        "Trigger: container web has the behaviour run-seconds: 10",
+        "Trigger: container web of pod web-* ended",
+        (
+            "Change: spec.template.metadata.annotations[behaviour.kactors.dev/run-seconds] of "
+            "Deployment web: fix the program that this behaviour stands for, or roll it back"
+        ),
+    ),
     "a new image for a sidecar": (
         failure(
             Restarts("db"),
@@ -1553,6 +1569,43 @@ CALLS = {
         "Trigger: the step Delete open began",
         "Trigger: kubernetes-admin deleted NetworkPolicy open",
         "Trigger: NetworkPolicy deny forbids the call to pod web-* (2 in all)",
+    ),
+    "allowing policy of a headless Service deleted": (
+        failure(
+            Served("web"),
+            web(**ON_N1),
+            service("web", clusterIP="None"),
+            Calls("web", ["n2"], port=8080, period_s=1),
+            policy(policyTypes=["Ingress"]),
+            with_spec(WRONG_PORT, ingress=[{}]),
+            Delete("open", kind="networkpolicies", at_s=5),
+            on=attrs.evolve(PLAIN, dns_replicas=1),
+        ),
+        "Trigger: the step Delete open began",
+        "Trigger: kubernetes-admin deleted NetworkPolicy open",
+        "Trigger: NetworkPolicy deny forbids the call to pod web-* (2 in all)",
+    ),
+    "policy for another port deleted": (
+        unserved(
+            web(**ON_N1),
+            policy(policyTypes=["Ingress"]),
+            WRONG_PORT,
+            Delete("open", kind="networkpolicies", at_s=5),
+        ),
+        "Blocker: NetworkPolicy deny forbids the call to pod web-* (2 in all)",
+        "Change: spec.ingress of NetworkPolicy deny: allow this client and port 8080",
+    ),
+    "allowing policy deleted before the default came": (
+        unserved(
+            web(**ON_N1),
+            with_spec(WRONG_PORT, ingress=[{}]),
+            Delete("open", kind="networkpolicies", at_s=1),
+            later(policy(policyTypes=["Ingress"])),
+        ),
+        "Trigger: the step Apply NetworkPolicy deny began",
+        "Blocker: NetworkPolicy deny forbids the call to pod web-* (2 in all)",
+        "Blocker: because the step Apply NetworkPolicy deny began",
+        "Change: spec.ingress of NetworkPolicy deny: allow this client and port 8080",
     ),
     "selector changed": (
         unserved(
