@@ -6,7 +6,7 @@ and for which pod, policy or link.
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from functools import partial
 from itertools import islice
 from math import inf
@@ -17,7 +17,8 @@ import attrs
 from kactors.api.meta import is_being_deleted, labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
-from kactors.cluster.simulated import ADMIN_HOST
+from kactors.api.service_addresses import family_of
+from kactors.cluster.simulated import ADMIN_HOST, OUTSIDE_IPS
 from kactors.cluster.traffic import Call, CallOutcome, service_named
 from kactors.faults.when import matches, matches_address, may_cross
 from kactors.node.proxy.dataplane import NETWORK_ACTOR, Attempt
@@ -58,8 +59,6 @@ _UNKNOWN: Final = ", for an unknown reason"
 #: In a healthy cluster, every proxy has heard of a deleted pod after this time.
 _PROPAGATION_S: Final = 2.0
 _MOMENT_S: Final = 1e-6
-#: An address that stands for any client outside of the cluster.
-_OUTSIDE_IP: Final = "192.0.2.1"
 #: A client of the API may take this long to replace a connection that has died, and to catch up.
 _RECONNECTION_S: Final = 60.0
 _DNS: Final = ("kube-system", "kube-dns")
@@ -382,51 +381,55 @@ class Route:
             cause = self._link(f"NetworkPolicy {names} forbids the call to {target}")
         else:
             cause = self._link(f"the NetworkPolicies {names} forbid the call to {target}")
+        if deletion := self._deletion_of_permission(policies, life.last if life else {}):
+            return attrs.evolve(cause, cause=deletion)
         # One policy that allows the call is enough, and a default that denies all should stay so.
         with_rules = [policy for policy in policies if policy["spec"].get(part)]
         advice = f"allow this client and port {obstacle.port}"
-        by_rules = cause
         for policy in with_rules or policies:
-            by_rules = by_field(records, by_rules, policy, ("spec", part), self._span[1], advice)
-        deletion = self._deletion_of_permission(policies, life.last if life else {})
-        step = by_rules.origin
-        if deletion is None or (step and (step.at_s or 0.0) > (deletion.at_s or 0.0)):
-            return by_rules
-        return attrs.evolve(cause, cause=deletion)
+            cause = by_field(records, cause, policy, ("spec", part), self._span[1], advice)
+        return cause
 
     def _deletion_of_permission(self, policies: list[Object], server: Object) -> Cause | None:
-        """Return the latest deletion of a NetworkPolicy that would have allowed the call."""
+        """Return the latest deletion of a NetworkPolicy with which the call became forbidden."""
         records, obstacle, at_s = self._records, self._obstacle, self._span[1]
         client = records.pod(obstacle.client_uid)
         if obstacle.stop is Stop.INGRESS_POLICY:
-            node = records.last_state(("nodes", "", obstacle.node), at_s)
-            addresses = field(node, "status", "addresses", default=())
-            own = (one["address"] for one in addresses if one["type"] == "InternalIP")
-            ip = field(client, "status", "podIP") or next(own, _OUTSIDE_IP)
-            direction, pod, peer = INGRESS, server, PolicyPeer(ip, client or None)
+            direction, pod = INGRESS, server
+            peer = PolicyPeer(self._source_ip(client), client or None)
         else:
-            direction, pod, peer = EGRESS, client, PolicyPeer(obstacle.ip, server or None)
-
-        def labels(namespace: str) -> Mapping[str, str]:
-            return labels_of(records.state("namespaces", "", namespace, at_s))
-
+            direction, pod = EGRESS, client
+            peer = PolicyPeer(obstacle.ip, server or None)
+        forbidders = partial(
+            forbidding,
+            direction=direction,
+            pod=pod,
+            peer=peer,
+            port=(obstacle.port, obstacle.protocol),
+            target=server or None,
+            namespace_labels=lambda name: labels_of(records.state("namespaces", "", name, at_s)),
+        )
         deletions = []
         for namespace, name in records.names("networkpolicies"):
             key = ("networkpolicies", namespace, name)
-            deleted = {} if records.state(*key, at_s) else records.last_state(key, at_s)
-            if deleted and namespace == namespace_of(pod):
-                forbidders = forbidding(
-                    [*policies, deleted],
-                    direction,
-                    pod,
-                    peer,
-                    (obstacle.port, obstacle.protocol),
-                    target=server or None,
-                    namespace_labels=labels,
-                )
-                if not forbidders:
-                    deletions.append(absence(records, key, at_s))
-        return max(filter(None, deletions), key=lambda cause: cause.at_s or 0.0, default=None)
+            if namespace != namespace_of(pod) or records.state(*key, at_s):
+                continue
+            if (deletion := absence(records, key, at_s)) and deletion.at_s is not None:
+                left = records.objects("networkpolicies", namespace, deletion.at_s + _MOMENT_S)
+                if forbidders(left) and not forbidders([*policies, records.last_state(key, at_s)]):
+                    deletions.append(deletion)
+        return max(deletions, key=lambda cause: cause.at_s or 0.0, default=None)
+
+    def _source_ip(self, client: Object) -> str:
+        """Return the address from which the call came, as the node of its pod has seen it."""
+        family = family_of(self._obstacle.ip)
+        addresses = [one["ip"] for one in field(client, "status", "podIPs", default=())]
+        keeps_source = field(self._stored, "spec", "externalTrafficPolicy") == "Local"
+        if not (self._call.source == ADMIN_HOST and keeps_source):
+            node = self._records.last_state(("nodes", "", self._obstacle.node), self._span[1])
+            own = field(node, "status", "addresses", default=())
+            addresses += [one["address"] for one in own if one["type"] == "InternalIP"]
+        return next((ip for ip in addresses if family_of(ip) == family), OUTSIDE_IPS[family])
 
     # -- stale rules -----------------------------------------------------------------------
 

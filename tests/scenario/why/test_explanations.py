@@ -1585,6 +1585,34 @@ CALLS = {
         "Trigger: kubernetes-admin deleted NetworkPolicy open",
         "Trigger: NetworkPolicy deny forbids the call to pod web-* (2 in all)",
     ),
+    "allowing policy deleted, and an unrelated one applied": (
+        unserved(
+            web(**ON_N1),
+            policy(policyTypes=["Ingress"]),
+            with_spec(WRONG_PORT, ingress=[{}]),
+            Delete("open", kind="networkpolicies", at_s=5),
+            Apply([WRONG_PORT | {"metadata": {"name": "metrics"}}], at_s=8),
+        ),
+        "Trigger: the step Delete open began",
+        "Trigger: kubernetes-admin deleted NetworkPolicy open",
+        "Trigger: the NetworkPolicies deny and metrics forbid the call to pod web-* (2 in all)",
+    ),
+    "policy for clients outside deleted": (
+        failure(
+            Served("web"),
+            web(**ON_N1),
+            service("web", type="LoadBalancer", externalTrafficPolicy="Local"),
+            Calls("web", ["admin"]),
+            policy(policyTypes=["Ingress"]),
+            with_spec(WRONG_PORT, ingress=[{"from": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]}]),
+            Delete("open", kind="networkpolicies", at_s=20),
+            on=CLOUD,
+            after=24,
+        ),
+        "Trigger: the step Delete open began",
+        "Trigger: kubernetes-admin deleted NetworkPolicy open",
+        "Trigger: NetworkPolicy deny forbids the call to pod web-* (2 in all)",
+    ),
     "policy for another port deleted": (
         unserved(
             web(**ON_N1),
