@@ -44,6 +44,7 @@ from kactors.scenario.why.nodes import (
 from kactors.scenario.why.objects import (
     WORKLOAD_RESOURCES,
     absence,
+    deletion,
     of_object,
     selects,
     workload_of,
@@ -381,8 +382,8 @@ class Route:
             cause = self._link(f"NetworkPolicy {names} forbids the call to {target}")
         else:
             cause = self._link(f"the NetworkPolicies {names} forbid the call to {target}")
-        if deletion := self._deletion_of_permission(policies, life.last if life else {}):
-            return attrs.evolve(cause, cause=deletion)
+        if loss := self._deletion_of_permission(policies, life.last if life else {}):
+            return attrs.evolve(cause, cause=loss)
         # One policy that allows the call is enough, and a default that denies all should stay so.
         with_rules = [policy for policy in policies if policy["spec"].get(part)]
         advice = f"allow this client and port {obstacle.port}"
@@ -409,16 +410,20 @@ class Route:
             target=server or None,
             namespace_labels=lambda name: labels_of(records.state("namespaces", "", name, at_s)),
         )
-        deletions = []
-        for namespace, name in records.names("networkpolicies"):
-            key = ("networkpolicies", namespace, name)
-            if namespace != namespace_of(pod) or records.state(*key, at_s):
-                continue
-            if (deletion := absence(records, key, at_s)) and deletion.at_s is not None:
-                left = records.objects("networkpolicies", namespace, deletion.at_s + _MOMENT_S)
-                if forbidders(left) and not forbidders([*policies, records.last_state(key, at_s)]):
-                    deletions.append(deletion)
-        return max(deletions, key=lambda cause: cause.at_s or 0.0, default=None)
+        namespace = namespace_of(pod)
+        changes = [
+            change
+            for key in records.names("networkpolicies")
+            if key[0] == namespace
+            for change in records.past("networkpolicies", *key, at_s)
+        ]
+        for change in sorted(changes, key=lambda change: change.at_ns, reverse=True):
+            after_s = records.seconds(change.at_ns) + _MOMENT_S
+            if not forbidders(records.objects("networkpolicies", namespace, after_s)):
+                break  # the call was still allowed then, so nothing earlier is to blame
+            if change.after is None and not forbidders([*policies, change.before or {}]):
+                return deletion(records, change)
+        return None
 
     def _source_ip(self, client: Object) -> str:
         """Return the address from which the call came, as the node of its pod has seen it."""
@@ -474,7 +479,7 @@ class Route:
         """Return that a deleted pod has stopped before its calls did, given how long they go on."""
         assert life.mark is not None, "the pod was deleted"
         records, pod = self._records, life.last
-        deletion, deleted_s = (
+        removal, deleted_s = (
             pod_deletion(records, life, life.mark),
             records.seconds(life.mark.at_ns),
         )
@@ -484,9 +489,9 @@ class Route:
         if not any(map(is_ready, self._selected())):  # so the call would have failed anyway
             return self._no_endpoint(text)
         if lag := self._lag(deleted_s):
-            self.further = Explanation((deletion,))
+            self.further = Explanation((removal,))
             return self._link(text, lag)
-        cause = self._link(text, deletion)
+        cause = self._link(text, removal)
         if self.begin_s - deleted_s > needed_s + _PROPAGATION_S:
             return cause
         if (

@@ -1613,6 +1613,41 @@ CALLS = {
         "Trigger: kubernetes-admin deleted NetworkPolicy open",
         "Trigger: NetworkPolicy deny forbids the call to pod web-* (2 in all)",
     ),
+    "allowing policy deleted, and the default deleted and applied again": (
+        unserved(
+            web(**ON_N1),
+            policy(policyTypes=["Ingress"]),
+            with_spec(WRONG_PORT, ingress=[{}]),
+            Delete("open", kind="networkpolicies", at_s=2),
+            Delete("deny", kind="networkpolicies", at_s=3),
+            Apply([policy(policyTypes=["Ingress"])], at_s=9),
+        ),
+        "Trigger: the step Apply NetworkPolicy deny began",
+        "Blocker: NetworkPolicy deny forbids the call to pod web-* (2 in all)",
+        "Blocker: because the step Apply NetworkPolicy deny began",
+        "Change: spec.ingress of NetworkPolicy deny: allow this client and port 8080",
+    ),
+    "allowing policy deleted, and its successor spoiled": (
+        unserved(
+            web(**ON_N1),
+            policy(policyTypes=["Ingress"]),
+            with_spec(WRONG_PORT, ingress=[{}]),
+            Delete("open", kind="networkpolicies", at_s=2),
+            later(with_spec(WRONG_PORT, ingress=[{}])),
+            Apply([WRONG_PORT], at_s=9),
+        ),
+        "Trigger: the step Apply NetworkPolicy open began",
+        (
+            "Trigger: kubernetes-admin changed spec.ingress[0].ports from nothing to [{'port': "
+            "80, 'protocol': 'TCP'}] of NetworkPolicy open"
+        ),
+        "Blocker: the NetworkPolicies deny and open forbid the call to pod web-* (2 in all)",
+        (
+            "Blocker: because kubernetes-admin changed spec.ingress[0].ports from nothing to "
+            "[{'port': 80, 'protocol': 'TCP'}] of NetworkPolicy open"
+        ),
+        "Change: spec.ingress of NetworkPolicy open: allow this client and port 8080",
+    ),
     "policy for another port deleted": (
         unserved(
             web(**ON_N1),
