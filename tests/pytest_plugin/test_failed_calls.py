@@ -84,7 +84,7 @@ WEB = (deployment("web", replicas=1), service("web"))
             "shop",
             80,
             (Cut("operator", "shop", start=At(0.5), end=For(9)),),
-            "called shop:80: no answer; the fault Cut('operator', 'shop') cut the link between",
+            "called shop:80: no answer; the link between operator and shop was cut, after",
         ),
         ("shop", 80, (KillActor("shop/shop", start=At(0.9)),), "refused: nothing listens there; "),
         ("shop", 80, (Bounce("operator", start=At(1.0), end=For(1)),), ""),
