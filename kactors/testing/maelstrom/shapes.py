@@ -23,29 +23,29 @@ class _Difference(NamedTuple):
 
 
 def field_problems(
-    found: Mapping[str, Any], shapes: Mapping[str, Shape], optional: Collection[str] = ()
+    fields: Mapping[str, Any], shapes: Mapping[str, Shape], optional: Collection[str] = ()
 ) -> dict[str, str]:
     """Return what is wrong with each field that is missing, malformed or not among the shapes."""
     problems = {
         name: problem
         for name, shape in shapes.items()
-        if (name in found or name not in optional)
-        and (problem := field_problem(found, name, shape))
+        if (name in fields or name not in optional)
+        and (problem := field_problem(fields, name, shape))
     }
-    surplus = (name for name in found if name not in shapes)
+    surplus = (name for name in fields if name not in shapes)
     return problems | {name: f"the field {name!r:.200} is not allowed" for name in surplus}
 
 
-def field_problem(found: Mapping[str, Any], name: str, shape: Shape) -> str:
+def field_problem(fields: Mapping[str, Any], name: str, shape: Shape) -> str:
     """Return what is wrong with one field; empty if it has its form.
 
     Example:
         >>> field_problem({"msgs": {"k": [[None, 7]]}}, "msgs", {str: [(int, object)]})
         "the field 'msgs' at ['k'][0][0] is None, and must be an integer"
     """
-    if name not in found:
+    if name not in fields:
         return f"the field {name!r} is missing"
-    if (difference := _difference(found[name], shape, ())) is None:
+    if (difference := _difference(fields[name], shape, ())) is None:
         return ""
     steps = "".join(f"[{step!r:.200}]" for step in difference.place)
     field = f"the field {name!r} at {steps}" if steps else f"the field {name!r}"
@@ -84,9 +84,9 @@ def _wanted_instead(value: Any, shape: Shape) -> str:
 
 def _nearest(differences: list[_Difference | None]) -> _Difference | None:
     """Return the difference from the alternatives that fit furthest; None if one of them fits."""
-    found = list(filter(None, differences))
-    if len(found) < len(differences):
+    misfits = list(filter(None, differences))
+    if len(misfits) < len(differences):
         return None
-    furthest = max(found, key=lambda difference: difference.place)
-    wanted = {difference.wanted for difference in found if difference.place == furthest.place}
+    furthest = max(misfits, key=lambda difference: difference.place)
+    wanted = {difference.wanted for difference in misfits if difference.place == furthest.place}
     return furthest._replace(wanted=" or ".join(sorted(wanted)))
