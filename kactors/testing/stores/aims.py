@@ -1,4 +1,4 @@
-"""Aims the crashes of a store at the moments at which data is most easily lost."""
+"""Aims the crashes and pauses of a store at the moments at which they do most harm."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -7,10 +7,25 @@ from typing import Final
 import attrs
 
 from kactors.actors import World
-from kactors.faults import At, Bounce, FaultPlan, For, Point, ProbeHit, Reboot, StalledDisk, When
+from kactors.faults import (
+    At,
+    Bounce,
+    Delay,
+    FaultPlan,
+    For,
+    Pause,
+    Point,
+    ProbeHit,
+    Reboot,
+    StalledDisk,
+    Stop,
+    When,
+)
 from kactors.faults.fault import Fault
 from kactors.faults.points import Operation, Points
+from kactors.faults.roles import FOLLOWER, LEADER
 from kactors.runtime import Random
+from kactors.transport.latency import Constant
 
 #: The probe that a client hits when a write is acknowledged.
 ACKNOWLEDGEMENT: Final = "acknowledgement"
@@ -18,6 +33,11 @@ ACKNOWLEDGEMENT: Final = "acknowledgement"
 _RECOVERY: Final = "recovery-of-{}"
 #: A member is down for this long after a power failure in its recovery.
 _DOWN_S: Final = 0.5
+#: The share of the leader's pauses after which the messages of its peers are late.
+_LATE_ANSWERS: Final = 0.5
+#: For how long before a pause they are held, and how long after it they arrive, as shares of it.
+_LEADS: Final = (0.002, 0.02, 0.08)
+_LAGS: Final = (0.01, 0.05, 0.2, 0.3)
 
 
 def aimed(
@@ -59,6 +79,32 @@ def aimed(
         start = When(ProbeHit(_RECOVERY.format(victim)), number)
         return (Bounce(victim, start=start, end=For(_DOWN_S)), *crashes)
     return tuple(crashes)
+
+
+def late_answers(chance: Random, pause: Fault, size: int) -> tuple[Fault, ...]:
+    """Return, for some pauses of the leader, delays that hold its peers' messages until later.
+
+    The leader then wakes with requests in flight, and hears of its successor only after the answers
+    to these. Meanwhile, clients can ask it.
+
+    Args:
+        size: the number of members.
+    """
+    is_of_leader = isinstance(pause, Pause | Stop) and pause.host == LEADER
+    if not is_of_leader or not chance.chance(_LATE_ANSWERS):
+        return ()
+    assert isinstance(pause.start, At), "faults are drawn with a time"
+    assert isinstance(pause.end, For), "and with a duration"
+    seconds = pause.end.seconds
+    lead_s = min(pause.start.seconds, seconds * chance.choice(_LEADS))
+    start, end = At(round(pause.start.seconds - lead_s, 3)), For(round(seconds / 2, 3))
+    delays = []
+    for number in range(1, size):
+        latency = Constant(round(lead_s + seconds * (1 + chance.choice(_LAGS)), 3))
+        delays.append(
+            Delay(f"{FOLLOWER}:{number}", LEADER, latency, one_way=True, start=start, end=end)
+        )
+    return tuple(delays)
 
 
 def announce_recoveries(world: World, plan: FaultPlan) -> None:

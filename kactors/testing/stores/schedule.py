@@ -14,7 +14,7 @@ from kactors.faults.names import present_name
 from kactors.faults.vocabulary import VOCABULARY, Faults, Strike, draw_named_fault
 from kactors.runtime import Random, stream
 from kactors.runtime.sim.timing import TimingName, timing_named
-from kactors.testing.stores.aims import aimed
+from kactors.testing.stores.aims import aimed, late_answers
 from kactors.testing.stores.store import (
     CLIENTS,
     FAMILIES,
@@ -63,7 +63,7 @@ _ROLLING: Final = 0.1
 
 @attrs.frozen
 class Measurements:
-    """What the runs before a hunt have shown about a store.
+    """The times and workloads of a store, as measured before a hunt.
 
     Attributes:
         start_s: the seconds until it has acknowledged its first write.
@@ -162,6 +162,10 @@ class Schedule:
     def requests(self) -> float:
         """The number of requests that the clients make on average, if they never fall silent."""
         return self.clients * self.seconds / (_MEAN_PAUSE_S * self.slowdown)
+
+    def recovery_of(self, store: Store) -> float:
+        """Return the seconds after the last fault within which a store has to work again."""
+        return self.recovery or store.recovery
 
     def to_json(self) -> str:
         """Return the schedule as the contents of a replay file."""
@@ -341,7 +345,10 @@ def _with_faults(
     writes = max(1, round(calm.requests * _SHARE_OF_WRITES))
     faults: list[Fault] = []
     families = []
+    has_delays = any("delay" in possible_faults(store, family) for family in store.faults)
     for family, parts in drawn:
+        if has_delays:
+            faults += late_answers(chance, parts[0], len(store.members))
         faults += aimed(
             chance, parts, tuple(store.members), writes=writes, pause_s=calm.seconds / writes
         )

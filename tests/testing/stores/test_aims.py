@@ -1,4 +1,4 @@
-"""Power failures are aimed at the moments at which data is lost, and the report names the file."""
+"""Crashes and pauses are aimed where they do most harm, and the report names the lost files."""
 
 import sys
 from pathlib import Path
@@ -85,3 +85,32 @@ def test_random_schedules_have_each_aim_for_one_member_and_for_a_majority():
     for aim in ("Bounce", "acknowledgement", "sync", "StalledDisk"):
         assert aims >= {(aim, False), (aim, True)}
     assert ("recovery", False) in aims
+
+
+def pauses_with_delays(faults):
+    store = attrs.evolve(subject(members=("m1", "m2", "m3")).store, faults=faults)
+    for number in range(20):
+        plan = list(StoreSubject(store).draw(1, number).plan)
+        for index, pause in enumerate(plan[2:]):
+            delays = [one for one in plan[index : index + 2] if getattr(one, "one_way", False)]
+            if len(delays) == 2 and pause.kind == "Stop":
+                yield pause, delays
+
+
+def test_the_answers_that_a_leader_awaits_when_it_is_stopped_arrive_after_it_resumes():
+    pauses = list(pauses_with_delays(("stop", "slow")))
+
+    assert pauses
+    for pause, delays in pauses:
+        assert [(delay.source, delay.target) for delay in delays] == [
+            ("@follower:1", pause.host),
+            ("@follower:2", pause.host),
+        ]
+        for delay in delays:
+            assert delay.start.seconds <= pause.start.seconds
+            arrival_s = delay.start.seconds + delay.latency.seconds
+            assert arrival_s > pause.start.seconds + pause.end.seconds
+
+
+def test_a_store_that_need_not_survive_slow_links_gets_no_late_answers():
+    assert list(pauses_with_delays(("stop",))) == []
