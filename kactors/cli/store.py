@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     "number",
     type=click.IntRange(min=0),
     metavar="NUMBER",
-    help="Run only the schedule with this number, counted from 0.",
+    help="Run only the schedule with this number, counted from 0. A failure is not shrunk.",
 )
 @click.option("--no-faults", is_flag=True, help="Run one schedule without its faults.")
 @click.option(
@@ -96,7 +96,7 @@ def store(
     Exit status:
       0  every run passed
       1  a run failed
-      2  usage error, or a store that does not work without faults
+      2  usage error, or a hunt of a store that does not work without faults
       3  inconclusive: too few requests were answered, no write followed a kind of fault, the
          store never failed over, a history was too hard to check, runs are missing, or the hunt
          was interrupted
@@ -143,9 +143,11 @@ def store(
 def _measured(source: StoreSource, search: Search) -> StoreSource:
     """Return a source whose schedules fit the times that the store needs."""
     from kactors.testing.stores.calibration import measure
+    from kactors.testing.stores.source import named_subject
 
     with search.runner.enforced(), progress("measuring how the store starts and fails over"):
-        return attrs.evolve(source, measurements=measure(source.subject().store))
+        subject = named_subject(source.name, source.faults, source.operations)
+        return attrs.evolve(source, measurements=measure(subject.store))
 
 
 def _hunt(
@@ -154,14 +156,14 @@ def _hunt(
     """Return the runs, the outcome of the failure or else of schedule 0, and the verdict."""
     from kactors.search.overruns import in_time
     from kactors.search.subject_hunt import untested_faults
-    from kactors.testing.stores.calibration import check_store
+    from kactors.testing.stores.calibration import run_without_faults
     from kactors.testing.stores.report import hunt_evidence
     from kactors.testing.stores.run import StoreSubject
 
     subject = hunt.subject
     assert isinstance(subject, StoreSubject), "its source is a store"
     with hunt.runner.enforced(), progress("running the store without faults"):
-        check = check_store(subject.store, subject.accepted)
+        check = run_without_faults(subject.store, subject.accepted)
     runner = hunt.runner
     campaign, failed = hunt.run(runs)
     for finding in check.new_findings:

@@ -324,6 +324,10 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "testing.raft.adapters.answers": {"Refused": "CommandRefused"},
     "testing.raft.schedules.fault_scripts": {"DANCES": "FAULT_SCRIPTS", "Dance": "FaultScript"},
     "testing.stores.ready_made": {"EtcdClient": "EtcdGatewayClient"},
+    "testing.stores.run": {
+        **_moved_to("testing.stores.calibration", "check_store"),
+        **_moved_to("testing.stores.report", "ANSWERS_MIN"),
+    },
 }
 
 #: Attributes of classes: ``module:Class``.

@@ -19,7 +19,16 @@ from kactors.testing.stores.store import Store, StoreError, offered_workloads
 _SETTLING_S: Final = 30.0
 
 
-def check_store(store: Store, accepted: tuple[str, ...] = ()) -> StoreOutcome:
+def check_store(store: Store) -> str | None:
+    """Run a store without faults; return the violation of that run, if it has one.
+
+    Raises:
+        StoreError: the store does not work; the message contains the output of its members.
+    """
+    return run_without_faults(store).violation
+
+
+def run_without_faults(store: Store, accepted: tuple[str, ...] = ()) -> StoreOutcome:
     """Run each workload without faults; return the outcome with a new violation, or the first.
 
     Raises:
@@ -96,13 +105,14 @@ def _failover_s(running_store: RunningStore, store: Store, fault: str) -> float 
     for member in clients.beginning_with(clients.leader()):
         if member in store.spares:
             continue
+        is_leader = member == clients.acknowledgements[-1].leader
         strike = Strike(stream(0, "failover"), clients.beginning_with(member), 0, 2 * PATIENCE_S)
         injector = world.inject(FaultPlan(VOCABULARY[fault].draw(strike)))
         outage_s = _seconds_until_a_write(running_store, without=member)
         injector.heal()
         # Some stores wait for minutes before they fail over again, so the first outage decides.
         # A shorter time may be a pause of the clients, and would not change the scale.
-        if outage_s is None or outage_s > QUICK_FAILOVER_S + usual_s:
+        if is_leader or outage_s is None or outage_s > QUICK_FAILOVER_S + usual_s:
             return outage_s
         longest_s = max(longest_s, outage_s)
         world.run_for(store.start)  # so that the member is back before the next one is taken

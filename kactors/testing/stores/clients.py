@@ -105,7 +105,7 @@ class Clients:
         self.history: list[Operation] = []
         self.workload: Workload
         if schedule.workload == "registers":
-            self.workload = Registers(schedule, self._members, self._last_change_ns)
+            self.workload = Registers(store, schedule, self._last_change_ns)
         else:
             self.workload = ELEMENT_WORKLOADS[schedule.workload](store, schedule)
         self.mistake = self.last_error = ""

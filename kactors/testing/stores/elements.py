@@ -1,6 +1,5 @@
 """The workloads of lists, transactions and queues, which use the checkers of Maelstrom's."""
 
-from abc import abstractmethod
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from math import inf
 from pathlib import Path
@@ -11,6 +10,7 @@ from kactors.checking.events import Event
 from kactors.checking.isolation import LEVEL_OF
 from kactors.checking.object_models import Call
 from kactors.evidence.notice import Notice
+from kactors.plain_text import counted
 from kactors.runtime import Random, stream
 from kactors.testing.maelstrom.settings import Settings
 from kactors.testing.maelstrom.workloads.elements import GrowOnlySet
@@ -18,7 +18,14 @@ from kactors.testing.maelstrom.workloads.transactions import ListAppend
 from kactors.testing.maelstrom.workloads.workload import OperationHistory
 from kactors.testing.stores.schedule import Schedule
 from kactors.testing.stores.store import Store
-from kactors.testing.stores.workload import FINAL_CLIENT, Request, Violation, Workload, WrongAnswer
+from kactors.testing.stores.workload import (
+    FINAL_CLIENT,
+    Checked,
+    Request,
+    Violation,
+    Workload,
+    WrongAnswer,
+)
 
 #: ``r`` or ``append``, the key, and the value or the list that was read.
 Steps = tuple[tuple[str, str, Any], ...]
@@ -41,14 +48,6 @@ class Elements(Workload):
             **settings,
         )
         self._chance = stream(schedule.seed, "elements")
-
-    @abstractmethod
-    def violations(self, history: Sequence[Operation], *, is_read: bool) -> Iterator[Violation]:
-        """Yield the violations in a history.
-
-        Args:
-            is_read: whether all `final_reads` were answered.
-        """
 
     def _violations_of_set(
         self, sent: Collection[str], due: Collection[str], elements: list[str]
@@ -133,8 +132,9 @@ class Transactions(Elements):
         self._keys["list0"] = None
         return (Call("txn", (("append", "list0", value),)) for value in values)
 
-    def violations(self, history: Sequence[Operation], *, is_read: bool) -> Iterator[Violation]:
-        """Yield the lost and repeated elements, and the anomalies that the isolation forbids."""
+    def check(self, history: Sequence[Operation], *, is_read: bool) -> Checked:
+        """Find lost and repeated elements, and the anomalies that the isolation forbids."""
+        violations: list[Violation] = []
         reads = [one for one in history if one.client == FINAL_CLIENT and self.is_read(one.action)]
         if is_read and reads:
             appends = {
@@ -146,10 +146,11 @@ class Transactions(Elements):
             answers: list[Any] = [read.result for read in reads if read.return_ns is not None]
             elements = [element for ((_, _, held),) in answers for element in held]
             due = _acknowledged_before(reads[0].call_ns, appends)
-            yield from self._violations_of_set(appends, due, elements)
+            violations += self._violations_of_set(appends, due, elements)
         events = events_of([operation for operation in history if self._counts(operation)])
         for finding in self._lists.check(OperationHistory(events, len(events))).problems:
-            yield Violation(self._promise, finding.fields["anomaly"], finding)
+            violations.append(Violation(self._promise, finding.fields["anomaly"], finding))
+        return Checked(violations)
 
     def _counts(self, operation: Operation) -> bool:
         """Return whether an operation has to be explained."""
@@ -231,8 +232,8 @@ class Queue(Elements):
             if self._empty_answers < enough:
                 yield Call("dequeue")
 
-    def violations(self, history: Sequence[Operation], *, is_read: bool) -> Iterator[Violation]:
-        """Yield lost and invented elements; in a linearizable queue, all wrong answers."""
+    def check(self, history: Sequence[Operation], *, is_read: bool) -> Checked:
+        """Find lost and invented elements; in a linearizable queue, all wrong answers."""
         accepted = [operation for operation in history if operation.error is None]
         enqueues = {_argument_of(one): one for one in accepted if _is_enqueue(one)}
         dequeues = [operation for operation in history if not _is_enqueue(operation)]
@@ -240,14 +241,30 @@ class Queue(Elements):
         if self._promise == "durable":  # which may deliver an element again
             elements = list(dict.fromkeys(elements))
         until_ns = min((one.call_ns for one in history if one.client == FINAL_CLIENT), default=0)
-        due = _acknowledged_before(until_ns, enqueues)
-        if not is_read or len(due.difference(elements)) <= sum(one.unknown for one in dequeues):
-            due = set()  # the missing elements may be in the queue, or in lost answers
-        yield from self._violations_of_set(enqueues, due, elements)
+        # Until the queue was emptied, a missing element may still be in it.
+        due = _acknowledged_before(until_ns, enqueues) if is_read else set()
+        missing = len(due.difference(elements))
+        unanswered = [one for one in dequeues if one.unknown]
+        limits = []
+        if missing <= len(unanswered):  # each of which may have taken one
+            due = set()
+            if missing > sum(one.client != FINAL_CLIENT for one in unanswered):
+                limits.append(_excused_losses(missing))
+        violations = list(self._violations_of_set(enqueues, due, elements))
         if self._promise == "linearizable" and (text := _wrong_order(enqueues, dequeues)):
             symptom = "a dequeue in the wrong order"
             finding = Notice("not-linearizable", f"not linearizable: {text}", symptom=symptom)
-            yield Violation(self._promise, symptom, finding)
+            violations.append(Violation(self._promise, symptom, finding))
+        return Checked(violations, limits=limits)
+
+
+def _excused_losses(missing: int) -> Notice:
+    text = (
+        f"the queue lacked {counted(missing, 'acknowledged value')} at the end, which dequeues "
+        "without an answer may have taken while it recovered. Give it a longer `recovery`, or let "
+        "dequeue raise Refused if it has not reached the store"
+    )
+    return Notice("queue-losses-excused", text)
 
 
 def _wrong_order(enqueues: Mapping[Any, Operation], dequeues: Sequence[Operation]) -> str:

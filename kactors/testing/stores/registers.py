@@ -7,8 +7,10 @@ The loss of a write shows only until another write replaces it. So a few *shared
 again and again, but only after their value has been read back since the last fault began or ended.
 All other writes get a key of their own, and every key is read at the end.
 
-The search for an order takes exponential time in the writes to one key that overlap, and a write
-without an answer overlaps with all later ones. A shared key with several of them is retired.
+Of two writes that overlap, either may replace the other, and a write without an answer overlaps
+with all later ones. So a shared key is retired as soon as it has an open write. Only runs with
+bursts, which test concurrent writes, allow a few: the search for an order takes exponential time
+in their number.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -18,17 +20,29 @@ from typing import Any, Final
 import attrs
 
 from kactors.checking import Cas, Get, Operation, Put
+from kactors.checking.linearizability import Failure
+from kactors.evidence.notice import Notice
 from kactors.runtime import Random, stream
+from kactors.testing.stores.history import check_history
 from kactors.testing.stores.schedule import Schedule
-from kactors.testing.stores.workload import Action, Request, Workload, WrongAnswer
+from kactors.testing.stores.store import Store
+from kactors.testing.stores.workload import (
+    FINAL_CLIENT,
+    Action,
+    Checked,
+    Request,
+    Violation,
+    Workload,
+    WrongAnswer,
+)
 
-#: A key gets no further write once this many of its writes have no answer.
+#: In a run with bursts, a key is retired once this many of its writes have no answer.
 _OPEN_WRITES_MAX: Final = 4
 
 
 @attrs.define
 class _Key:
-    """What the clients know about a key.
+    """The state of a key, as far as the clients know it.
 
     Attributes:
         last_write: the write that was acknowledged last.
@@ -54,11 +68,12 @@ class Registers(Workload):
         newest: the key of the write that was acknowledged last.
     """
 
-    def __init__(
-        self, schedule: Schedule, members: Sequence[str], last_change_ns: Callable[[], int]
-    ) -> None:
+    def __init__(self, store: Store, schedule: Schedule, last_change_ns: Callable[[], int]) -> None:
         self._has_fresh_keys = schedule.fresh_keys
-        self._members = members
+        self._open_writes_max = _OPEN_WRITES_MAX if schedule.burst > 1 else 1
+        self._has_accepted_findings = bool(schedule.accepted)
+        self._promise = store.promise
+        self._members = tuple(store.members)
         self._last_change_ns = last_change_ns
         self._chance = stream(schedule.seed, "keys")
         self._names = chain(("x", "y"), (f"k{number}" for number in count(2)))
@@ -117,6 +132,27 @@ class Registers(Workload):
         """Yield a read of each key."""
         return map(Get, tuple(self.keys))
 
+    def check(self, history: Sequence[Operation], *, is_read: bool) -> Checked:
+        """Check that the history is linearizable, apart from the reads that may be stale."""
+        del is_read  # a key that was not read shows no loss
+        if self._promise == "durable":
+            history = [
+                operation
+                for operation in history
+                if operation.client == FINAL_CLIENT or not self.is_read(operation.action)
+            ]
+        result = check_history(history, all_parts=self._has_accepted_findings)
+        failures = result.failures
+        if failures and self._has_accepted_findings:  # wrong reads would hide a wrong cas
+            writes = [operation for operation in history if not self.is_read(operation.action)]
+            failures += check_history(writes).failures
+        return Checked([self._violation(failure) for failure in failures], result.undecided)
+
+    def _violation(self, failure: Failure) -> Violation:
+        text = f"not {self._promise}: {failure}{_witness(failure)}"
+        finding = Notice("not-linearizable", text, symptom=failure.symptom)
+        return Violation(self._promise, failure.symptom, finding)
+
     def note(self, operation: Operation) -> None:
         """Remember what was acknowledged, and what was read back."""
         action = operation.action
@@ -148,7 +184,8 @@ class Registers(Workload):
 
     def _shared_key(self, place: int) -> str:
         state = self._states[self._shared[place]]
-        if self._has_fresh_keys and (state.is_retired or state.open_writes >= _OPEN_WRITES_MAX):
+        is_crowded = state.open_writes >= self._open_writes_max
+        if self._has_fresh_keys and (state.is_retired or is_crowded):
             self._shared[place] = self._new_key()
         return self._shared[place]
 
@@ -168,6 +205,14 @@ class Registers(Workload):
     def _opened(self, write: Put | Cas) -> Put | Cas:
         self._states[write.key].open_writes += 1
         return write
+
+
+def _witness(failure: Failure) -> str:
+    """Return the end of a sentence with the read that shows that an unanswered write was made."""
+    writes = [one for one in failure.linearization if not isinstance(one.action, Get)]
+    if not writes or not writes[-1].unknown or failure.linearization[-1] is writes[-1]:
+        return ""
+    return f", whose write had no answer by then, but was seen by {failure.linearization[-1]}"
 
 
 def written_value(write: Operation) -> object:

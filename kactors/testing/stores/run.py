@@ -7,9 +7,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.checking import Get, Operation
-from kactors.checking.linearizability import Check, Failure
-from kactors.checking.object_models import Call
+from kactors.checking import Operation
 from kactors.evidence.notice import Notice, without_details
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.fault import Fault
@@ -27,14 +25,12 @@ from kactors.testing.evidence import (
     history_decided,
     history_limits,
 )
-from kactors.testing.stores.elements import Elements
 from kactors.testing.stores.failover import Acknowledgement, done_without
-from kactors.testing.stores.history import check_history
 from kactors.testing.stores.losses import HungWrite
 from kactors.testing.stores.running_store import RunningStore, last_lines, running
 from kactors.testing.stores.schedule import Measurements, Schedule, draw_schedule, possible_faults
 from kactors.testing.stores.store import FAULTS, WORKLOADS, Store, StoreError, offered_workloads
-from kactors.testing.stores.workload import FINAL_CLIENT, Violation
+from kactors.testing.stores.workload import FINAL_CLIENT, Checked, Violation
 
 __all__ = ["Schedule", "StoreOutcome", "StoreSubject"]
 
@@ -105,7 +101,7 @@ class StoreOutcome(AcceptingOutcome):
 
     @property
     def lack_of_writes(self) -> str:
-        """What to say if no write was acknowledged."""
+        """The text of the missing evidence, if no write was acknowledged."""
         text = f"no write was acknowledged in the workload {self.schedule.workload}"
         return f"{text}; the last error was {self.last_error}" if self.last_error else text
 
@@ -207,15 +203,15 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             limits += tuple(text for program in programs.values() for text in program.limits())
             assertions = world.simulation.unhandled.assertions()
             history = tuple(clients.history)
-        result = self._check_registers(history, schedule)
-        violations = list(self._violations(running_store, schedule, history, result, exits))
+        checked = clients.workload.check(history, is_read=running_store.steady.has_read_all)
+        violations = list(self._violations(running_store, schedule, checked, exits))
         violations += [Violation("assertion", error.kind, error.notice) for error in assertions]
         kind, symptom, violation = violations[0] if violations else ("", "", None)
         further: dict[str, Notice] = {}
         for other, detail, finding in violations:
             add_by_signature(further, refined(other, detail), finding)
         further.pop(refined(kind, symptom), None)
-        limits += tuple(self._limits(clients.methods, has_exits=bool(exits)))
+        limits += (*checked.limits, *self._limits(clients.methods, has_exits=bool(exits)))
         operations = (*store.operations, "cas") if "cas" in clients.methods else store.operations
         return StoreOutcome(
             schedule, violation, kind, symptom=symptom, further=further,
@@ -223,7 +219,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             unknown=sum(operation.unknown for operation in history),
             history=history, logs=logs, faults=faults, limits=limits,
             kinds={finding.id: other for other, _, finding in violations},
-            undecided=result.undecided, probes=dict.fromkeys(probes, 1),
+            undecided=checked.undecided, probes=dict.fromkeys(probes, 1),
             untested=tuple(name for name in operations if not clients.succeeded[name]),
             acknowledged=len(writes),
             served=sum(
@@ -237,44 +233,23 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             hung_writes=tuple(running_store.hung_writes),
         )  # fmt: skip
 
-    def _check_registers(self, history: Sequence[Operation], schedule: Schedule) -> Check:
-        """Check the operations on registers, without the reads that may be stale."""
-        may_be_stale = self.store.promise == "durable"
-        operations = [
-            operation
-            for operation in history
-            if not isinstance(operation.action, Call)
-            if not (may_be_stale and isinstance(operation.action, Get))
-            or operation.client == FINAL_CLIENT
-        ]
-        result = check_history(operations, all_parts=bool(schedule.accepted))
-        if result.failures and schedule.accepted:  # wrong reads would hide a wrong cas
-            writes = check_history([one for one in operations if not isinstance(one.action, Get)])
-            return attrs.evolve(result, failures=result.failures + writes.failures)
-        return result
-
     def _violations(
         self,
         running_store: RunningStore,
         schedule: Schedule,
-        history: Sequence[Operation],
-        result: Check,
+        checked: Checked,
         exits: list[tuple[str, Notice]],
     ) -> Iterator[Violation]:
         """Yield each violation, the gravest first."""
-        clients, steady, promise = running_store.clients, running_store.steady, self.store.promise
+        clients, steady = running_store.clients, running_store.steady
         for symptom, finding in clients.broken.values():
             yield Violation("client", symptom, finding)
-        for failure in result.failures:
-            text, symptom = f"not {promise}: {failure}{_witness(failure)}", failure.symptom
-            yield Violation(promise, symptom, Notice("not-linearizable", text, symptom=symptom))
-        if isinstance(clients.workload, Elements):
-            yield from clients.workload.violations(history, is_read=steady.has_read_all)
+        yield from checked.violations
         for symptom, finding in () if self.store.may_exit else exits:
             yield Violation("exit", symptom, finding)
         if steady.awaited is not None and not clients.ended:
             kind, awaited = steady.awaited
-            text = f"{awaited} {schedule.recovery or self.store.recovery:g} s after the last fault"
+            text = f"{awaited} {schedule.recovery_of(self.store):g} s after the last fault"
             if not steady.is_prepared:
                 kind, text = "start", steady.lack_of_preparation
             if steady.last_errors:
@@ -323,14 +298,6 @@ def _describe_exit(name: str, ending: Any) -> tuple[str, Notice]:
     return symptom, Notice(
         "member-exited", refined(text, line), status=ending.status, message=words
     )
-
-
-def _witness(failure: Failure) -> str:
-    """Return the end of a sentence with the read that shows that an unanswered write was made."""
-    writes = [one for one in failure.linearization if not isinstance(one.action, Get)]
-    if not writes or not writes[-1].unknown or failure.linearization[-1] is writes[-1]:
-        return ""
-    return f", whose write had no answer by then, but was seen by {failure.linearization[-1]}"
 
 
 def _writes(

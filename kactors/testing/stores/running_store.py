@@ -100,7 +100,7 @@ class RunningStore:
         """Run until the final client is satisfied, or the time for the recovery is over."""
         world, clients, steady = self.world, self.clients, self.steady
         clients.stopping = True
-        recovery_s = self._schedule.recovery or self._store.recovery
+        recovery_s = self._schedule.recovery_of(self._store)
         # Stale reads are allowed until the members had time to agree.
         may_lag = self._store.promise == "durable" or clients.workload.allows_stale_reads
         pause_s = recovery_s / 2 if may_lag else 0.0

@@ -46,11 +46,6 @@ class StoreSource(SubjectSource):
         arguments = (self.name, self.faults, self.operations, self.accepted, self.measurements)
         return named_subject, arguments
 
-    def subject(self) -> StoreSubject:
-        """Create the subject."""
-        make, arguments = self.job()
-        return make(*arguments)
-
     def modules(self) -> tuple[str, ...]:
         """Return the modules that the workers need."""
         return (__name__,)

@@ -159,7 +159,7 @@ class SteadyClient:
     def _off_the_clock(self) -> Iterator[None]:
         """Give a read a deadline of its own, so that the number of keys decides no verdict."""
         left_ns = self.deadline_ns - self._clients.now_ns()
-        recovery_s = self._schedule.recovery or self._store.recovery
+        recovery_s = self._schedule.recovery_of(self._store)
         self.deadline_ns = self._clients.now_ns() + round(recovery_s * NANOSECONDS)
         yield
         self.deadline_ns = self._clients.now_ns() + left_ns

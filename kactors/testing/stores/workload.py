@@ -1,7 +1,7 @@
 """The base of a store's workloads, which choose the requests of clients and check the answers."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from kactors.checking import Cas, Get, Operation, Put
@@ -30,6 +30,19 @@ class Violation(NamedTuple):
     kind: str
     symptom: str
     finding: Notice
+
+
+class Checked(NamedTuple):
+    """The result of checking the history of a workload.
+
+    Attributes:
+        undecided: the number of its parts that were too hard to check.
+        limits: warnings about what the check could not see.
+    """
+
+    violations: Sequence[Violation]
+    undecided: int = 0
+    limits: Sequence[Notice] = ()
 
 
 class Request(NamedTuple):
@@ -73,6 +86,14 @@ class Workload(ABC):
     @abstractmethod
     def separate_writes(self, values: Iterator[str]) -> Iterator[Action]:
         """Yield tries of a write that shows that the store works, and hides no other's loss."""
+
+    @abstractmethod
+    def check(self, history: Sequence[Operation], *, is_read: bool) -> Checked:
+        """Check the history of a run.
+
+        Args:
+            is_read: whether all `final_reads` were answered.
+        """
 
     def note(self, operation: Operation) -> None:  # noqa: B027 - not all depend on the answers
         """Learn from an operation that was answered."""

@@ -108,6 +108,17 @@ def test_a_slow_answer_is_not_taken_for_a_failover():
 
 
 @pytest.mark.slow
+def test_a_store_that_can_fail_over_only_once_is_measured_by_the_loss_of_its_leader(store):
+    class KnowingClient(Client):
+        def is_leader(self):
+            return self.read("x") != "no"
+
+    members = {**store(patience_s=0.6).members}
+
+    assert measure(Store(members=members, client=KnowingClient)).failover_s < 2
+
+
+@pytest.mark.slow
 def test_an_unsafe_failover_after_thirty_seconds_is_found_only_with_the_measurement(store):
     slow = store(patience_s=30)
     unmeasured, measured = StoreSubject(slow), StoreSubject(slow, measurements=measure(slow))

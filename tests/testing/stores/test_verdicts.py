@@ -199,7 +199,7 @@ def test_a_hunt_needs_answers_a_failover_and_writes_after_each_kind_of_fault(
 
 def test_a_run_needs_a_decided_history_and_an_acknowledged_write(monkeypatch):
     undecided = attrs.evolve(check([]), undecided=1)
-    monkeypatch.setattr("kactors.testing.stores.run.check_history", lambda _, **__: undecided)
+    monkeypatch.setattr("kactors.testing.stores.registers.check_history", lambda _, **__: undecided)
 
     outcome = in_memory()[0].run(schedule())
 

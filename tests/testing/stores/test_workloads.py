@@ -3,6 +3,7 @@
 import json
 import time  # noqa: TID251 - clients get virtual time
 from collections import defaultdict
+from pathlib import Path
 
 import attrs
 import pytest
@@ -15,14 +16,15 @@ from kactors.checking.object_models import Call, QueueModel
 from kactors.cli.main import main
 from kactors.faults import At, FaultPlan, For, Pause
 from kactors.testing.stores import Refused, Store, StoreError
-from kactors.testing.stores.calibration import check_store, measure
+from kactors.testing.stores.calibration import check_store, measure, run_without_faults
 from kactors.testing.stores.clients import Connections
 from kactors.testing.stores.elements import Queue
 from kactors.testing.stores.losses import lost_writes
 from kactors.testing.stores.report import history_text, other_workloads
 from kactors.testing.stores.run import Schedule, StoreSubject
 from kactors.testing.stores.running_store import running
-from kactors.testing.stores.store import WORKLOADS
+from kactors.testing.stores.store import WORKLOADS, load_store
+from tests.testing.installed_servers import needs_servers
 
 SHORT = Schedule(1, FaultPlan(), seconds=3.0, open_loop=True, fresh_keys=True, burst=3)
 
@@ -155,30 +157,45 @@ def test_a_mistake_is_found_if_the_promise_forbids_it(
 
 
 @pytest.mark.slow
-def test_a_dequeue_without_an_answer_may_have_taken_an_element():
+@pytest.mark.parametrize(("seed", "is_final"), [(1, True), (4, False)])
+def test_a_dequeue_without_an_answer_may_have_taken_an_element(seed, is_final):
     def loses_the_answer(self):
-        if self.queue and self.queue[0] == "client-0.3":
+        if self.queue and self.queue[0] == "writer-0.0":
             raise TimeoutError(self.queue.pop(0))
         return self.queue.pop(0) if self.queue else None
 
-    outcome = run(store_of({"dequeue": loses_the_answer}), workload="queue")
+    outcome = run(store_of({"dequeue": loses_the_answer}), workload="queue", seed=seed)
 
-    assert (outcome.findings, outcome.unknown) == ([], 1)
+    (unanswered,) = (one for one in outcome.history if one.unknown)
+    assert outcome.findings == []
+    assert (unanswered.client == "reader-0") == bool(outcome.limits) == is_final
 
 
-def test_the_time_that_a_queue_needs_to_recover_excuses_no_loss():
+def forgetful_queue(down_until):
     def down_at_the_end(method):
         def call(*arguments):
-            if 3.1 < time.monotonic() < 3.9:
+            if 3.1 < time.monotonic() < down_until:
                 raise ConnectionError
             return method(*arguments)
 
         return call
 
     methods = {"enqueue": forgets_an_enqueue, "dequeue": correct_client().dequeue}
-    store = store_of({name: down_at_the_end(method) for name, method in methods.items()})
+    return store_of({name: down_at_the_end(method) for name, method in methods.items()})
 
-    assert [finding.code for finding in run(store, workload="queue").findings] == ["lost-write"]
+
+def test_the_time_that_a_queue_needs_to_recover_excuses_no_loss():
+    outcome = run(forgetful_queue(down_until=3.9), workload="queue")
+
+    assert [finding.code for finding in outcome.findings] == ["lost-write"]
+
+
+@pytest.mark.reports("queue-losses-excused")
+def test_a_loss_that_only_a_late_recovery_excuses_is_a_warning():
+    outcome = run(forgetful_queue(down_until=4.4), workload="queue")
+
+    assert outcome.findings == []
+    assert [limit.code for limit in outcome.limits] == ["queue-losses-excused"]
 
 
 def test_a_queue_that_is_full_at_the_end_is_not_blamed():
@@ -209,7 +226,7 @@ def histories_of_a_queue(draw):
 @settings(max_examples=200, deadline=None, derandomize=True)
 @given(histories_of_a_queue())
 def test_a_queue_is_blamed_only_if_the_search_finds_no_order(history):
-    violations = list(Queue(store_of(), SHORT).violations(history, is_read=True))
+    violations = Queue(store_of(), SHORT).check(history, is_read=True).violations
 
     assert not violations or check(history, QueueModel()).verdict is Verdict.NOT_LINEARIZABLE
 
@@ -266,7 +283,8 @@ def test_each_client_sends_a_flurry_just_before_a_fault():
 
 
 @pytest.mark.slow
-def test_a_key_is_retired_before_its_history_gets_hard():
+@pytest.mark.parametrize(("burst", "open_writes"), [(1, 1), (3, 4)])
+def test_a_key_is_retired_before_its_writes_overlap_too_much(burst, open_writes):
     def hangs(self, key, value):
         time.sleep(2 if 0.5 < time.monotonic() < 2.5 else 0.001)
         self.values[key] = value
@@ -277,12 +295,13 @@ def test_a_key_is_retired_before_its_history_gets_hard():
             self.values[key] = new
         return is_equal
 
-    outcome = run(store_of({"write": hangs, "cas": cas}), clients=20)
+    outcome = run(store_of({"write": hangs, "cas": cas}), clients=20, burst=burst)
 
     writes = [one for one in outcome.history if not isinstance(one.action, Get)]
     for write in writes:
         others = (one for one in writes if one.action.key == write.action.key)
-        assert sum(one.call_ns <= write.call_ns < (one.return_ns or 1e99) for one in others) <= 4
+        overlaps = [one.call_ns <= write.call_ns < (one.return_ns or 1e99) for one in others]
+        assert sum(overlaps) <= open_writes
     assert (outcome.findings, outcome.undecided) == ([], 0)
 
 
@@ -453,7 +472,7 @@ def test_a_client_needs_no_registers(workload):
     kept = {name: value for name, value in methods.items() if name not in (*unused, "__dict__")}
     store = attrs.evolve(store_of(), client=type("Client", (), kept))
 
-    outcome = check_store(store)
+    outcome = run_without_faults(store)
 
     assert (outcome.schedule.workload, outcome.findings, outcome.limits) == (workload, [], ())
 
@@ -514,3 +533,17 @@ def test_the_history_of_a_workload_can_be_checked(workload, options, verdict, tm
     result = CliRunner().invoke(main, ["check", str(file), *options, "--json", "-"])
 
     assert (result.exit_code, json.loads(result.stdout)["verdict"]) == (0, verdict)
+
+
+@pytest.mark.slow
+@needs_servers
+def test_postgres_is_serializable_only_at_that_level():
+    example = Path(__file__).parents[3] / "docs/guides/stores/postgres.py"
+    strict, lenient = (
+        run(load_store(f"{example}:{name}"), workload="transactions", seconds=6.0)
+        for name in ("SERIALIZABLE", "READ_COMMITTED")
+    )
+
+    assert (strict.findings, strict.unknown) == ([], 0)
+    assert strict.acknowledged > 20
+    assert lenient.violation.code == "isolation-anomaly"
