@@ -96,7 +96,7 @@ def store(
     Exit status:
       0  every run passed
       1  a run failed
-      2  usage error, or a hunt of a store that does not work without faults
+      2  usage error, or a store that does not work without faults (1 with --no-faults)
       3  inconclusive: too few requests were answered, no write followed a kind of fault, the
          store never failed over, a history was too hard to check, runs are missing, or the hunt
          was interrupted
@@ -143,10 +143,11 @@ def store(
 def _measured(source: StoreSource, search: Search) -> StoreSource:
     """Return a source whose schedules fit the times that the store needs."""
     from kactors.testing.stores.calibration import measure
-    from kactors.testing.stores.source import named_subject
+    from kactors.testing.stores.run import StoreSubject
 
     with search.runner.enforced(), progress("measuring how the store starts and fails over"):
-        subject = named_subject(source.name, source.faults, source.operations)
+        subject = source.subject()
+        assert isinstance(subject, StoreSubject), "its source is a store"
         return attrs.evolve(source, measurements=measure(subject.store))
 
 

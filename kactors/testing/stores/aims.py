@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from functools import partial
+from itertools import cycle
 from typing import Final
 
 import attrs
@@ -99,8 +100,8 @@ def late_answers(chance: Random, pause: Fault, size: int) -> tuple[Fault, ...]:
     lead_s = min(pause.start.seconds, seconds * chance.choice(_LEADS))
     start, end = At(round(pause.start.seconds - lead_s, 3)), For(round(seconds / 2, 3))
     delays = []
-    for number in range(1, size):
-        latency = Constant(round(lead_s + seconds * (1 + chance.choice(_LAGS)), 3))
+    for number, lag in zip(range(1, size), cycle(chance.sample(_LAGS, len(_LAGS)))):
+        latency = Constant(round(lead_s + seconds * (1 + lag), 3))
         delays.append(
             Delay(f"{FOLLOWER}:{number}", LEADER, latency, one_way=True, start=start, end=end)
         )

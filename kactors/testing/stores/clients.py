@@ -251,6 +251,8 @@ class Clients:
                 return_sequence=next(self._sequence),
             )
         self.history[index] = operation
+        if operation.unknown:
+            workload.note_no_answer(action)
         if operation.return_ns is not None:
             workload.note(operation)
             if isinstance(action, Cas):

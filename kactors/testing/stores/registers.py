@@ -7,10 +7,9 @@ The loss of a write shows only until another write replaces it. So a few *shared
 again and again, but only after their value has been read back since the last fault began or ended.
 All other writes get a key of their own, and every key is read at the end.
 
-Of two writes that overlap, either may replace the other, and a write without an answer overlaps
-with all later ones. So a shared key is retired as soon as it has an open write. Only runs with
-bursts, which test concurrent writes, allow a few: the search for an order takes exponential time
-in their number.
+Of two puts that overlap, either may replace the other unread, so only runs with bursts have such.
+A write without an answer overlaps with all later ones, so in other runs it retires its key. In any
+run, several open writes retire it, as the search for an order takes exponential time in them.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -36,7 +35,7 @@ from kactors.testing.stores.workload import (
     WrongAnswer,
 )
 
-#: In a run with bursts, a key is retired once this many of its writes have no answer.
+#: A key gets no further write once this many of its writes have no answer.
 _OPEN_WRITES_MAX: Final = 4
 
 
@@ -70,7 +69,7 @@ class Registers(Workload):
 
     def __init__(self, store: Store, schedule: Schedule, last_change_ns: Callable[[], int]) -> None:
         self._has_fresh_keys = schedule.fresh_keys
-        self._open_writes_max = _OPEN_WRITES_MAX if schedule.burst > 1 else 1
+        self._may_overlap = schedule.burst > 1
         self._has_accepted_findings = bool(schedule.accepted)
         self._promise = store.promise
         self._members = tuple(store.members)
@@ -171,6 +170,11 @@ class Registers(Workload):
                 # The write may be lost, or an overlapping one has won. The final read decides.
                 state.is_retired |= operation.result != written_value(write)
 
+    def note_no_answer(self, action: Get | Put | Cas) -> None:
+        """Retire the key of a write that may still happen, unless writes may overlap."""
+        if not isinstance(action, Get) and not self._may_overlap:
+            self._states[action.key].is_retired = True
+
     def give_up(self, action: Get | Put | Cas) -> None:
         """Note that a write is no longer open."""
         if not isinstance(action, Get):
@@ -184,8 +188,7 @@ class Registers(Workload):
 
     def _shared_key(self, place: int) -> str:
         state = self._states[self._shared[place]]
-        is_crowded = state.open_writes >= self._open_writes_max
-        if self._has_fresh_keys and (state.is_retired or is_crowded):
+        if self._has_fresh_keys and (state.is_retired or state.open_writes >= _OPEN_WRITES_MAX):
             self._shared[place] = self._new_key()
         return self._shared[place]
 
@@ -198,7 +201,11 @@ class Registers(Workload):
 
     def _may_be_replaced(self, key: str) -> bool:
         state = self._states[key]
-        if not self._has_fresh_keys or state.last_write is None:
+        if not self._has_fresh_keys:
+            return True
+        if state.open_writes and not self._may_overlap:
+            return False
+        if state.last_write is None:
             return True
         return state.read_back_ns is not None and state.read_back_ns > self._last_change_ns()
 

@@ -27,7 +27,7 @@ from kactors.testing.stores.store import Store, offered_workloads
 _LAST_LINES: Final = 3
 #: Answers to a smaller share of the requests that the clients could have made prove nothing.
 _SHARE_OF_ANSWERS_MIN: Final = 1 / 7
-#: That many answers suffice for a run with the default clients and duration.
+#: That share in a run with the default clients and duration. Programs for 0.3 may import it.
 ANSWERS_MIN: Final = round(_SHARE_OF_ANSWERS_MIN * Schedule(0, FaultPlan()).requests)
 _TOO_FEW_ANSWERS: Final = (
     "too few requests were answered to say whether the store keeps its promises. See how long "

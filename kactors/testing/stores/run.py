@@ -191,7 +191,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             probes = [*done_without(spans, writes), *_writes(schedule, spans, writes)]
             damaged = damaged_hosts(span.fault for span in spans)
             if is_ready:
-                running_store.recover(damaged)
+                running_store.recover(spans)
             exits = [
                 _describe_exit(name, ending)
                 for name, program in programs.items()

@@ -1,17 +1,17 @@
 """A store in a simulated world: its members, its clients, and the phases of a run."""
 
 import io
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, redirect_stderr
 from functools import partial
 from typing import Any, Final, cast
 
 from kactors.actors import World
 from kactors.errors import KactorsError
-from kactors.faults import StalledDisk
-from kactors.faults.injector import Injector
+from kactors.faults import Delay, StalledDisk
+from kactors.faults.injector import FiredFault, Injector
 from kactors.faults.plan import FaultPlan
-from kactors.faults.vocabulary import add_roles
+from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.probes import Probes
 from kactors.storage.disk_faults import DiskOperation
@@ -23,6 +23,7 @@ from kactors.testing.stores.losses import HungWrite
 from kactors.testing.stores.schedule import Schedule
 from kactors.testing.stores.steady_client import SteadyClient
 from kactors.testing.stores.store import Store, StoreError
+from kactors.transport.latency import Constant
 
 #: A program that has ended this often before the first write will never get there.
 _HOPELESS_EXITS: Final = 10
@@ -96,15 +97,23 @@ class RunningStore:
         self.clients.start(injector)
         return injector
 
-    def recover(self, damaged: tuple[str, ...]) -> None:
-        """Run until the final client is satisfied, or the time for the recovery is over."""
+    def recover(self, spans: Sequence[FiredFault]) -> None:
+        """Run until the final client is satisfied, or the time for the recovery is over.
+
+        Args:
+            spans: the faults of the run, all of which have ended.
+        """
         world, clients, steady = self.world, self.clients, self.steady
         clients.stopping = True
+        if self._schedule.fresh_keys:  # a delay lasts until the packets that it holds have arrived
+            held_ns = max(0, _last_arrival_ns(spans) - clients.now_ns())
+            world.run_until(lambda: clients.ended, timeout=held_ns / NANOSECONDS)
         recovery_s = self._schedule.recovery_of(self._store)
         # Stale reads are allowed until the members had time to agree.
         may_lag = self._store.promise == "durable" or clients.workload.allows_stale_reads
         pause_s = recovery_s / 2 if may_lag else 0.0
         world.run_until(lambda: clients.ended, timeout=pause_s)
+        damaged = damaged_hosts(span.fault for span in spans)
         steady.start_final_check(damaged, recovery_s - pause_s)
 
         def is_over() -> bool:
@@ -153,6 +162,16 @@ class RunningStore:
                     raise StoreError(f"{member}: {problem}") from problem
                 yield (f"{member} {number + 1}" if number else member), program
             world.hosts[member].programs.clear()  # the fault `reboot` has to kill a member
+
+
+def _last_arrival_ns(spans: Sequence[FiredFault]) -> int:
+    """Return the time by which all packets have arrived that fixed delays have held."""
+    last_ns = 0
+    for span in spans:
+        if isinstance(span.fault, Delay) and isinstance(span.fault.latency, Constant):
+            latency_ns = round(span.fault.latency.seconds * NANOSECONDS)
+            last_ns = max(last_ns, (span.ended_ns or 0) + latency_ns)
+    return last_ns
 
 
 @contextmanager

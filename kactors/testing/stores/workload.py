@@ -98,6 +98,9 @@ class Workload(ABC):
     def note(self, operation: Operation) -> None:  # noqa: B027 - not all depend on the answers
         """Learn from an operation that was answered."""
 
+    def note_no_answer(self, action: Any) -> None:  # noqa: B027 - as above
+        """Learn that the outcome of an action is unknown."""
+
     def give_up(self, action: Any) -> None:  # noqa: B027 - as above
         """Learn that no member has taken an action."""
 

@@ -7,9 +7,11 @@ import attrs
 import pytest
 
 from kactors.checking.operation import time_text
-from kactors.faults import At, Bounce, FaultPlan, For, Point, ProbeHit, StalledDisk, When
+from kactors.faults import At, Bounce, FaultPlan, For, Point, ProbeHit, StalledDisk, Stop, When
+from kactors.runtime import stream
 from kactors.search.campaign import Campaign
 from kactors.testing.stores import Store
+from kactors.testing.stores.aims import late_answers
 from kactors.testing.stores.report import as_json, failure_lines
 from kactors.testing.stores.run import Schedule, StoreSubject
 from tests.testing.stores.test_default_faults import Client
@@ -87,30 +89,25 @@ def test_random_schedules_have_each_aim_for_one_member_and_for_a_majority():
     assert ("recovery", False) in aims
 
 
-def pauses_with_delays(faults):
-    store = attrs.evolve(subject(members=("m1", "m2", "m3")).store, faults=faults)
-    for number in range(20):
-        plan = list(StoreSubject(store).draw(1, number).plan)
-        for index, pause in enumerate(plan[2:]):
-            delays = [one for one in plan[index : index + 2] if getattr(one, "one_way", False)]
-            if len(delays) == 2 and pause.kind == "Stop":
-                yield pause, delays
-
-
 def test_the_answers_that_a_leader_awaits_when_it_is_stopped_arrive_after_it_resumes():
-    pauses = list(pauses_with_delays(("stop", "slow")))
+    pause = Stop("@leader", start=At(0.1), end=For(4))
 
-    assert pauses
-    for pause, delays in pauses:
-        assert [(delay.source, delay.target) for delay in delays] == [
-            ("@follower:1", pause.host),
-            ("@follower:2", pause.host),
-        ]
-        for delay in delays:
-            assert delay.start.seconds <= pause.start.seconds
-            arrival_s = delay.start.seconds + delay.latency.seconds
-            assert arrival_s > pause.start.seconds + pause.end.seconds
+    draws = [late_answers(stream(seed, "test"), pause, 3) for seed in range(20)]
+
+    assert {len(delays) for delays in draws} == {0, 2}
+    for first, second in filter(None, draws):
+        assert (first.source, second.source) == ("@follower:1", "@follower:2")
+        assert first.latency != second.latency
+        for delay in (first, second):
+            assert (delay.target, delay.one_way) == ("@leader", True)
+            assert 0 <= delay.start.seconds < 0.1
+            assert delay.start.seconds + delay.latency.seconds > 4.1
 
 
-def test_a_store_that_need_not_survive_slow_links_gets_no_late_answers():
-    assert list(pauses_with_delays(("stop",))) == []
+@pytest.mark.parametrize(("faults", "are_late"), [(("stop", "slow"), True), (("stop",), False)])
+def test_only_a_store_that_has_to_survive_slow_links_gets_late_answers(faults, are_late):
+    three = StoreSubject(attrs.evolve(subject(members=("m1", "m2", "m3")).store, faults=faults))
+
+    drawn = [fault for number in range(20) for fault in three.draw(1, number).plan]
+
+    assert any(fault.kind == "Delay" and fault.one_way for fault in drawn) == are_late

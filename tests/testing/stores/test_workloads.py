@@ -3,6 +3,7 @@
 import json
 import time  # noqa: TID251 - clients get virtual time
 from collections import defaultdict
+from itertools import combinations
 from pathlib import Path
 
 import attrs
@@ -14,7 +15,7 @@ from hypothesis import strategies as st
 from kactors.checking import Cas, Get, Operation, Put, Verdict, check
 from kactors.checking.object_models import Call, QueueModel
 from kactors.cli.main import main
-from kactors.faults import At, FaultPlan, For, Pause
+from kactors.faults import At, Delay, FaultPlan, For, Pause
 from kactors.testing.stores import Refused, Store, StoreError
 from kactors.testing.stores.calibration import check_store, measure, run_without_faults
 from kactors.testing.stores.clients import Connections
@@ -24,6 +25,7 @@ from kactors.testing.stores.report import history_text, other_workloads
 from kactors.testing.stores.run import Schedule, StoreSubject
 from kactors.testing.stores.running_store import running
 from kactors.testing.stores.store import WORKLOADS, load_store
+from kactors.transport.latency import Constant
 from tests.testing.installed_servers import needs_servers
 
 SHORT = Schedule(1, FaultPlan(), seconds=3.0, open_loop=True, fresh_keys=True, burst=3)
@@ -283,8 +285,7 @@ def test_each_client_sends_a_flurry_just_before_a_fault():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("burst", "open_writes"), [(1, 1), (3, 4)])
-def test_a_key_is_retired_before_its_writes_overlap_too_much(burst, open_writes):
+def test_a_key_is_retired_before_its_history_gets_hard():
     def hangs(self, key, value):
         time.sleep(2 if 0.5 < time.monotonic() < 2.5 else 0.001)
         self.values[key] = value
@@ -295,14 +296,53 @@ def test_a_key_is_retired_before_its_writes_overlap_too_much(burst, open_writes)
             self.values[key] = new
         return is_equal
 
-    outcome = run(store_of({"write": hangs, "cas": cas}), clients=20, burst=burst)
+    outcome = run(store_of({"write": hangs, "cas": cas}), clients=20)
 
     writes = [one for one in outcome.history if not isinstance(one.action, Get)]
     for write in writes:
         others = (one for one in writes if one.action.key == write.action.key)
-        overlaps = [one.call_ns <= write.call_ns < (one.return_ns or 1e99) for one in others]
-        assert sum(overlaps) <= open_writes
+        assert sum(one.call_ns <= write.call_ns < (one.return_ns or 1e99) for one in others) <= 4
     assert (outcome.findings, outcome.undecided) == ([], 0)
+
+
+@pytest.mark.slow
+def test_without_bursts_no_put_overlaps_with_another_and_keys_are_still_overwritten():
+    def slow_and_unsure(self, key, value):
+        time.sleep(0.1)
+        self.values[key] = value
+        if time.monotonic() < 1 and value.startswith("client"):
+            raise TimeoutError
+
+    history = run(store_of({"write": slow_and_unsure}), burst=1, seconds=6.0).history
+
+    puts = [one for one in history if is_write(one)]
+    pairs = [pair for pair in combinations(puts, 2) if pair[0].action.key == pair[1].action.key]
+    assert any(put.unknown for put in puts)
+    assert len(pairs) > 5
+    assert all((first.return_ns or 1e99) <= second.call_ns for first, second in pairs)
+
+
+@pytest.mark.slow
+def test_a_cas_that_is_not_atomic_is_found_without_bursts():
+    def cas(self, key, expected, new):
+        is_equal = self.values.get(key) == expected
+        time.sleep(0.2)
+        if is_equal:
+            self.values[key] = new
+        return is_equal
+
+    assert run(store_of({"cas": cas}), burst=1, seconds=15.0).kind == "linearizable"
+
+
+@pytest.mark.slow
+def test_the_time_for_the_recovery_begins_when_delayed_packets_have_arrived():
+    delay = Delay("m1", "m2", Constant(10.0), start=At(0.5), end=For(0.2))
+
+    outcome = run(store_of(members=("m1", "m2")), plan=FaultPlan((delay,)), seconds=1.0)
+
+    first = next(one for one in outcome.history if one.client == "reader-0")
+    assert first.call_ns == pytest.approx(outcome.begins_ns[delay] + 10.2e9, abs=1e7)
+    assert outcome.findings == []
 
 
 @pytest.mark.slow
