@@ -138,12 +138,12 @@ class Registers(Workload):
             history = [
                 operation
                 for operation in history
-                if operation.client == FINAL_CLIENT or not self.is_read(operation.action)
+                if operation.client == FINAL_CLIENT or not isinstance(operation.action, Get)
             ]
         result = check_history(history, all_parts=self._has_accepted_findings)
         failures = result.failures
         if failures and self._has_accepted_findings:  # wrong reads would hide a wrong cas
-            writes = [operation for operation in history if not self.is_read(operation.action)]
+            writes = [operation for operation in history if not isinstance(operation.action, Get)]
             failures += check_history(writes).failures
         return Checked([self._violation(failure) for failure in failures], result.undecided)
 
