@@ -278,7 +278,7 @@ def _scope(
 @click.option(
     "--aimed",
     is_flag=True,
-    help="Draw odd numbers as a hunt does, with faults that are aimed at rare moments.",
+    help="Draw the schedule as a hunt does, which aims many faults at rare moments.",
 )
 @click.option(
     "--check",

@@ -4,7 +4,8 @@ import pytest
 
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.mutants.grading import hunt_mutant
-from kactors.testing.raft import Scope, hunt
+from kactors.testing.mutants.mutant import Edit, edited
+from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Scope, Target, hunt, run
 from kactors.testing.raft.adapters.load import load_implementation
 from tests.mutants.hosted import lots
 from tests.mutants.hosted.subject import SERVER, UncalibratedRaft
@@ -14,6 +15,8 @@ pytestmark = [
     pytest.mark.slow,
     pytest.mark.filterwarnings("ignore::kactors.testing.raft.NotChecked"),
 ]
+
+_REPLICATION = "kactors.raft.replication"
 
 
 def test_the_lot_gives_two_sets_of_twenty_that_share_no_mutant():
@@ -42,8 +45,10 @@ def test_the_first_checks_find_a_mutant(name, rule):
 #: For some mutants, a schedule that holds answers back, and the rule that they then break.
 LATE_ANSWERS = {
     "old-acknowledgements-counted": (41, "on a quorum"),
-    "read-joins-a-round-under-way": (23, "linearizability"),
-    "read-before-the-term-is-committed": (81, "linearizability"),
+    "read-joins-a-round-under-way": (26, "linearizability"),
+    "read-before-the-term-is-committed": (4, "linearizability"),
+    "read-confirmed-by-an-earlier-round": (202, "linearizability"),
+    "refusal-confirms-a-round": (215, "linearizability"),
 }
 
 
@@ -58,8 +63,70 @@ def test_late_answers_reveal_a_mutant(name):
     assert rule in found.violation.invariant
 
 
+#: Mistakes that the paper warns of, each with a change of leaders that shows it, and the rule.
+SUCCESSIONS = {
+    "copies of an old entry are counted": (
+        Edit(_REPLICATION, "is_committable", "raft.log.term(index) == raft.term", "True"),
+        4,
+        "leader completeness",
+    ),
+    "a vote is sent before it is saved": (
+        Edit("kactors.raft.election", "answer_vote", "raft.promise(", "raft.send("),
+        103,
+        "a vote that a member has sent",
+    ),
+    "a leader counts its unsaved entries": (
+        Edit(
+            _REPLICATION,
+            "replicated_index",
+            "return 0 if",
+            "return raft.log.last_index if voter == raft.member else 0 if",
+        ),
+        153,
+        "an entry that a member has acknowledged",
+    ),
+}
+
+
+@pytest.mark.parametrize("mistake", SUCCESSIONS)
+def test_a_change_of_leaders_reveals_a_mistake(mistake):
+    edit, number, rule = SUCCESSIONS[mistake]
+    server = load_implementation(SERVER)
+
+    with edited(edit)():
+        found = hunt(0, [number], server, Scope(aimed=True)).found
+
+    assert rule in found.violation.invariant
+
+
+def test_a_leader_that_repeats_lost_entries_only_with_the_next_write_fails_a_quiet_end():
+    server = load_implementation(SERVER)
+    lose = Fault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=200), Fault(Kind.BURST)
+    schedule = Schedule(Knobs(load_ms=0), lose, Calm.QUIET)
+    lazy = Edit(_REPLICATION, "on_heartbeat_reply", "progress.paused = False", "pass")
+
+    with edited(lazy)():
+        violation = run(schedule, server).violation
+
+    assert "without a further write" in violation.text.lower()
+    assert run(schedule, server).violation is None
+
+
+def test_a_storm_of_datagrams_leaves_a_run_enough_steps_for_its_verdict():
+    server = load_implementation(SERVER)
+    fail = Fault(Kind.PROPOSE_AND_ISOLATE, span_ms=3000), Fault(Kind.ISOLATE, after_ms=3000)
+    schedule = server.fit(Schedule(Knobs(load_ms=0), (*fail, Fault(Kind.BOUNCE_ALL))))
+
+    with load_corpus("tests.mutants.hosted.working").named("probe-stays-where-it-is").apply():
+        outcome = run(schedule, server)
+
+    assert not outcome.unfinished
+    assert "liveness" in outcome.violation.invariant
+
+
 def test_the_server_without_a_mutant_passes_and_answers():
     numbers = [*range(usually(4, nightly=60)), *(number for number, _ in LATE_ANSWERS.values())]
+    numbers += (number for _, number, _ in SUCCESSIONS.values())
 
     result = hunt(0, numbers, load_implementation(SERVER), Scope(aimed=True))
 

@@ -195,7 +195,8 @@ class RaftSource(SubjectSource):
             words += ["--members", f"{scope.members[0]}:{scope.members[-1]}"]
         if scope.faults:
             words += ["--fault", ",".join(kind.label for kind in scope.faults)]
-        words += ["--only", "safety"] * scope.safety_only + ["--aimed"] * scope.aims(number)
+        is_aimed = scope.aims(number, load_implementation(self.implementation))
+        words += ["--only", "safety"] * scope.safety_only + ["--aimed"] * is_aimed
         words += ["--check"] * (number < 0) + [f"--known={text}" for text in scope.known]
         words += [f"--accept={value}" for value in scope.accepted]
         return join(words + ["--spec"] * scope.specification)

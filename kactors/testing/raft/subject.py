@@ -58,8 +58,9 @@ class Scope:
         safety_only: end each run with its last fault, and do not check that the cluster recovers.
         specification: compare each step with the TLA+ specification; what that does not know is
             left out of the schedules.
-        aimed: odd numbers are aimed storms, as in ``kactors raft hunt``. This is not the default,
-            so that the numbers in users' tests and replay commands keep their schedules.
+        aimed: odd numbers are aimed storms, as in ``kactors raft hunt``; five of six for a Raft
+            with its own I/O, whose random storms are costly. This is not the default, so that the
+            numbers in users' tests and replay commands keep their schedules.
         faults: the only kinds of faults; empty for all. See `schedules.fault_choice`.
         known: texts of failures to ignore; see `Schedule.known`.
         accepted: the ids of accepted findings and warnings, as for ``--accept``.
@@ -73,10 +74,11 @@ class Scope:
     known: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
     accepted: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
 
-    def aims(self, number: int) -> bool:
+    def aims(self, number: int, tested: Implementation = OURS) -> bool:
         """Return whether schedule ``number`` is an aimed storm."""
+        period = 6 if hasattr(tested, "world_class") else 2
         # These are mostly about what the specification lacks: changes, hints and snapshots.
-        return self.aimed and number > 0 and number % 2 == 1 and not self.specification
+        return self.aimed and number > 0 and number % period > 0 and not self.specification
 
     def limit(self, schedule: Schedule) -> Schedule:
         """Return the schedule with an allowed size, and without a recovery phase if requested."""
@@ -245,7 +247,7 @@ def nth_schedule(
     tested, dice = implementation_of(implementation), Dice(seed, 0x40A7, number)
     if number < 0:
         drawn = checks_of(tested, scope.members)[-number - 1]
-    elif scope.aims(number):
+    elif scope.aims(number, tested):
         drawn = aimed_storm_for(dice, tested)
     else:
         drawn = storm(dice, tested.capabilities)

@@ -239,6 +239,7 @@ class HostedRaft(Adapter):
             latency_ms=scaled(knobs.latency_ms // 4 or 1),
             sync_ms=scaled(knobs.sync_ms // 4),
             load_ms=scaled(knobs.load_ms and max(knobs.load_ms, drawn_ms // 5)),
+            damps_storms=True,
         )
         return attrs.evolve(
             schedule, knobs=knobs, faults=faults, wind_down_ms=scaled(schedule.wind_down_ms),

@@ -9,6 +9,7 @@ import pickletools
 import re
 import sys
 import zlib
+from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
@@ -19,6 +20,7 @@ import msgpack
 
 from kactors.programs.network.datagrams import Datagram, Datagrams
 from kactors.testing.raft.hosted.glue import Address
+from kactors.testing.raft.schedules.dice import mix
 from kactors.testing.raft.schedules.schedule import Effect
 from kactors.testing.raft.simulation.network import Network
 from kactors.transport.latency import Bimodal
@@ -31,6 +33,9 @@ if TYPE_CHECKING:
 
 #: The free ports of each host, which differ because the hosts share the loopback address.
 _FREE_PORTS: Final = 4000
+#: So many datagrams on a link in an election timeout are a storm. For some timeouts, the link then
+#: loses one of so many.
+_STORM_DATAGRAMS, _DAMPED_TIMEOUTS, _DAMPED_ONE_IN = 200, 10, 16
 #: The usual lengths of a header before a message.
 _HEADERS: Final = (0, 4, 8, 2, 10, 12, 16)
 _NOISE: Final = re.compile(r"<[^<>]*>|[^!-~]+")
@@ -116,6 +121,8 @@ class HostedNetwork(Network):
         self._owners = {Address.of(member).port: stack for stack, member in self._members.items()}
         #: The faults with rules, and their owners' names.
         self._effects: dict[Effect, str] = {}
+        self._datagrams: Counter[tuple[int, int, int]] = Counter()
+        self._damped_until: dict[tuple[int, int], int] = {}
         for stack, member in self._members.items():
             stack.next_port += (member - 1) * _FREE_PORTS
         tcp.port_owner, tcp.on_data = self._owner_of, self._note_data
@@ -166,6 +173,27 @@ class HostedNetwork(Network):
         if target in self._members:
             sender = self._world.member(self._members[source])
             sender.send(self._members[target], Packet(datagram.data, arrive))
+
+    def send(self, now_ns: int, source: int, target: int, term: int, message: Any) -> None:
+        """Send a datagram or a call, unless a storm makes its link lose it."""
+        if message.label or not (self._world.knobs.damps_storms and self._sheds(source, target)):
+            super().send(now_ns, source, target, term, message)
+
+    def _sheds(self, source: int, target: int) -> bool:
+        """Count a datagram, and return whether it is lost.
+
+        Members that answer each other for ever would use up the steps of a run before it has a
+        verdict. A loss ends such an exchange, and no Raft may depend on a single datagram.
+        """
+        world = self._world
+        period = world.now_ns // world.timeout_ns
+        self._datagrams[source, target, period] += 1
+        if (count := self._datagrams[source, target, period]) == _STORM_DATAGRAMS:
+            self._damped_until[source, target] = period + _DAMPED_TIMEOUTS
+            text = f"sends member {target} so many datagrams that some are lost from now on"
+            world.note(source, "answer", text)
+        is_damped = period < self._damped_until.get((source, target), 0)
+        return is_damped and not mix(world.seed, world.now_ns + count) % _DAMPED_ONE_IN
 
     # What faults do
 

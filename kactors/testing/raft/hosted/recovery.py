@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 _TIMEOUTS: Final = 80
 #: A single member has no split votes. Many never elect themselves, which each hunt must find out.
 _TIMEOUTS_ALONE: Final = 10
+#: Longer than a follower waits for a heartbeat.
+_RESTING_TIMEOUTS: Final = 4
 #: Linux tries to connect for 127 seconds, and waits up to 120 before it sends data again.
 _TCP_NS: Final = 130 * 10**9
 #: After this many requests without an answer, a client asks less often.
@@ -50,6 +52,8 @@ def recover(world: "HostedWorld", calm: Calm) -> None:
     def write(attempt: int) -> None:
         writes.extend(map(clients.write, _asked(world, attempt)))
 
+    if calm is Calm.QUIET:
+        _wait_for_retries(world)
     _wait(world, Goal.SERVES, is_served, write, lambda: "no new write is committed")
     highest = world.observer.highest
 
@@ -74,6 +78,42 @@ def recover(world: "HostedWorld", calm: Calm) -> None:
             read,
             lambda: "no read is answered",
         )
+    if calm is Calm.QUIET:
+        _wait_for_rest(world)
+
+
+def _wait_for_retries(world: "HostedWorld") -> None:
+    """Check that a leader repeats the entries of its own term without a further request.
+
+    Source: the paper, section 5.3. Entries of earlier terms may wait for the next request.
+    """
+
+    def lacking() -> list[int]:
+        view = leader.view if (leader := world.leader()) and world.sees_logs else None
+        if view is None or view.last_term != view.term:
+            return []
+        states = {one.member: world.member(one.member).watch.state for one in world.running}
+        return [member for member, state in states.items() if state.last_index < view.last_index]
+
+    _wait(
+        world,
+        Goal.CONVERGES,
+        lambda: not lacking(),
+        lambda _: None,
+        lambda: f"without a further write, {members_text(lacking())} did not get the last entry",
+    )
+
+
+def _wait_for_rest(world: "HostedWorld") -> None:
+    """Check that there comes a time in which no member begins a new term."""
+    since_ns: dict[int, int] = {}
+
+    def has_rested() -> bool:
+        began_ns = since_ns.setdefault(world.coverage.term, world.now_ns)
+        return world.now_ns - began_ns >= _RESTING_TIMEOUTS * world.timeout_ns
+
+    problem = f"no term has lasted for {_RESTING_TIMEOUTS} election timeouts"
+    _wait(world, Goal.RESTS, has_rested, lambda _: None, lambda: problem)
 
 
 def _asked(world: "HostedWorld", attempt: int) -> list["HostedProcess"]:
@@ -104,7 +144,7 @@ def _wait(
     while not is_reached() and not world.is_exhausted:
         if world.now_ns - began_ns > limit_ns:
             has_leader = world.leader() or "role" not in world.implementation.layout.paths
-            text = problem() if has_leader else "no member is the leader"
+            text = problem() if has_leader or goal is Goal.RESTS else "no member is the leader"
             text += f", {limit_ns / 1e9:.0f} s after the faults had ended"
             if goal is not Goal.CONVERGES and has_leader and world.last_refusal:
                 text += f". The last exception of {world.last_refusal}"

@@ -19,6 +19,7 @@ from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.late_answers import with_late_answers
 from kactors.testing.raft.schedules.schedule import Calm, Kind, Moment, RaftFault, Schedule, Target
 from kactors.testing.raft.schedules.storm import draw_knobs, offered_kinds, random_choice
+from kactors.testing.raft.schedules.successions import with_succession
 
 #: Faults after which a member, or its leader's knowledge of it, falls behind.
 _OUTAGES: Final = (
@@ -77,11 +78,12 @@ _RELAY_STORMS: Final = 12
 
 
 def aimed_storm_for(rng: Rng, tested: Implementation) -> Schedule:
-    """Return an `aimed_storm`, or at times one of `late_answers` if members have their own I/O."""
+    """Return an `aimed_storm`; if members have their own I/O, often one that is made for them."""
     schedule = aimed_storm(rng, tested.capabilities, traits_of(tested))
-    if hasattr(tested, "world_class"):
-        return with_late_answers(rng, schedule, tested.capabilities)
-    return schedule
+    if not hasattr(tested, "world_class"):
+        return schedule
+    other = with_late_answers(rng, schedule, tested.capabilities)
+    return with_succession(rng, schedule) if other is schedule and rng.below(3) else other
 
 
 def aimed_storm(

@@ -57,7 +57,7 @@ def with_only_kinds(schedule: Schedule, kinds: Sequence[Kind]) -> Schedule:
     )
     knobs = schedule.knobs
     if Kind.LOSS not in kinds:
-        knobs = attrs.evolve(knobs, loss=0)
+        knobs = attrs.evolve(knobs, loss=0, damps_storms=False)
     if Kind.DUPLICATE not in kinds:
         knobs = attrs.evolve(knobs, repeat=0, echo=0)
     # The other ways to end a run keep some members broken, by faults of their own.

@@ -49,6 +49,7 @@ class Knobs:
         read_thirds: the share of reads among the clients' requests, from 0 to 3 thirds.
         ask_any: clients ask any member, instead of mostly the leader.
         pending_reads: the maximum number of reads that wait at one member.
+        damps_storms: a link between hosts loses some datagrams while it carries very many.
     """
 
     members: int = 3
@@ -84,6 +85,7 @@ class Knobs:
     read_thirds: int = 1
     ask_any: bool = False
     pending_reads: int = 16_384
+    damps_storms: bool = False
 
     def __attrs_post_init__(self) -> None:
         if not 1 <= self.members <= 7:

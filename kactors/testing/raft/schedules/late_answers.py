@@ -24,7 +24,7 @@ _SILENCES: Final = (Kind.MUTE, Kind.ISOLATE)
 #: Added to the pick of a cut: it only loses the messages from its target.
 _ONE_WAY: Final = 8
 #: Election timeouts that no script takes, for faults that last until they are healed.
-_UNTIL_HEALED: Final = 30
+UNTIL_HEALED: Final = 30
 #: One of this many aimed storms is only about late answers.
 _SHARE: Final = 3
 
@@ -40,6 +40,10 @@ def with_late_answers(
         scripts += [_late_confirmations, _late_commit]
     script = random_choice(rng, scripts)
     knobs = Knobs(members=random_choice(rng, (3, 5, 5)), sync_ms=60, load_ms=0, in_order=True)
+    if script in (_late_confirmations, _late_commit):
+        # With slow syncs, a leader has committed by the time its election counts. Clients only
+        # write by themselves, because an earlier read would use up the answers that are held.
+        knobs = Knobs(latency_ms=40, load_ms=500, read_thirds=0, in_order=True)
     timeout_ms = knobs.election_ticks * knobs.tick_ms
     return attrs.evolve(
         schedule,
@@ -56,7 +60,7 @@ def _late_acknowledgements(rng: Rng, members: int, timeout: int) -> list[RaftFau
     By then the leader reaches one member too few for a quorum, so only the old answers can
     complete it. In a cluster of five, the entries that they acknowledge have been overwritten.
     """
-    long, quarter = _UNTIL_HEALED * timeout, timeout // 4
+    long, quarter = UNTIL_HEALED * timeout, timeout // 4
     if members == 3:
         return [
             RaftFault(Kind.BURST, pick=1, when=Moment.STEADY),
@@ -93,7 +97,7 @@ def _held_acknowledgements(follower: Target, timeout: int) -> list[RaftFault]:
     A clog also holds the handshakes of TCP, so it begins once the entries have reached the kernel.
     Until then the follower is stopped, so that it cannot answer.
     """
-    long, quarter = _UNTIL_HEALED * timeout, timeout // 4
+    long, quarter = UNTIL_HEALED * timeout, timeout // 4
     return [
         RaftFault(Kind.STOP, Target.MOST_AHEAD, 2 * quarter, quarter + 1),
         RaftFault(Kind.BURST),
@@ -104,7 +108,7 @@ def _held_acknowledgements(follower: Target, timeout: int) -> list[RaftFault]:
 
 def _late_votes(rng: Rng, _members: int, timeout: int) -> list[RaftFault]:
     """Hold the votes for a candidate until it campaigns in a term that another member has won."""
-    long, quarter = _UNTIL_HEALED * timeout, timeout // 4
+    long, quarter = UNTIL_HEALED * timeout, timeout // 4
     # Either at once, or when connections are open and the voters are writing to their disks.
     delay = random_choice(rng, (0, timeout // 100, timeout // 50))
     # It may have begun that campaign before the other member has won.
@@ -121,18 +125,32 @@ def _late_votes(rng: Rng, _members: int, timeout: int) -> list[RaftFault]:
 
 def _late_confirmations(rng: Rng, _members: int, timeout: int) -> list[RaftFault]:
     """Hold the answers to a leader until its successor has committed, and clients read from it."""
-    long, quarter = _UNTIL_HEALED * timeout, timeout // 4
+    long, quarter = UNTIL_HEALED * timeout, timeout // 4
     # A leader that is stopped sends nothing new, so the held answers are those to its last request.
     stop = [RaftFault(Kind.STOP, span_ms=4 * timeout)] if rng.below(2) else []
+    is_second_term = rng.below(2) == 1
     return [
         RaftFault(Kind.BURST, when=Moment.STEADY),
-        RaftFault(Kind.CLOG, after_ms=2 * quarter, span_ms=long, pick=_INWARD),
-        RaftFault(Kind.READS),
+        *(_reelection(timeout) if is_second_term else ()),
+        RaftFault(Kind.CLOG, after_ms=quarter, span_ms=long, pick=_INWARD),
+        # Its followers answer a read, or the repeated requests of its first term.
+        RaftFault(Kind.REPLAY if is_second_term else Kind.READS, pick=int(is_second_term)),
         RaftFault(random_choice(rng, _SILENCES), after_ms=timeout // 20, span_ms=long),
         *stop,
-        RaftFault(Kind.BURST, after_ms=3 * timeout),
-        RaftFault(Kind.READS, after_ms=3 * quarter, pick=2),
+        RaftFault(Kind.READS, after_ms=15 * quarter, pick=2),
+        *[RaftFault(Kind.REPLAY, Target.OLD_LEADER, pick=2 * rng.below(3))] * is_second_term,
         RaftFault(Kind.HEAL, after_ms=quarter + timeout // 50),
+    ]
+
+
+def _reelection(timeout: int) -> list[RaftFault]:
+    """Restart a leader that alone has the latest entries, while one other member can vote."""
+    return [
+        *[RaftFault(Kind.READS, after_ms=timeout // 10, pick=2)] * 4,
+        RaftFault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=UNTIL_HEALED * timeout),
+        RaftFault(Kind.PROPOSE_AND_ISOLATE, span_ms=timeout // 2),
+        RaftFault(Kind.REBOOT, after_ms=timeout // 4),
+        RaftFault(Kind.HEAL, after_ms=timeout, when=Moment.ELECTION),
     ]
 
 
@@ -142,5 +160,7 @@ def _late_commit(rng: Rng, _members: int, timeout: int) -> list[RaftFault]:
         RaftFault(Kind.BURST, pick=rng.below(2), when=Moment.STEADY),
         RaftFault(Kind.ISOLATE, span_ms=4 * timeout, when=Moment.COMMIT),
         RaftFault(Kind.DROP),
-        RaftFault(Kind.READS, pick=2, when=Moment.ELECTION),
+        # It then hears from its followers long before it can commit an entry of its own.
+        RaftFault(Kind.STALLED_DISK, span_ms=timeout, when=Moment.ELECTION),
+        RaftFault(Kind.READS, pick=2),
     ]

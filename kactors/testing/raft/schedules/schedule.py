@@ -190,6 +190,8 @@ class Calm(_Named):
     NONE = "none"
     #: A quorum of the present configuration; the others stay broken, each in its own way.
     QUORUM = "quorum"
+    #: Everything; a Raft with its own I/O must also replicate and keep its leader while idle.
+    QUIET = "quiet"
 
 
 @attrs.frozen(repr=False)
