@@ -33,9 +33,11 @@ if TYPE_CHECKING:
 
 #: The free ports of each host, which differ because the hosts share the loopback address.
 _FREE_PORTS: Final = 4000
-#: So many datagrams on a link in an election timeout are a storm. For some timeouts, the link then
-#: loses one of so many.
-_STORM_DATAGRAMS, _DAMPED_TIMEOUTS, _DAMPED_ONE_IN = 200, 10, 16
+#: This many datagrams on a link in one election timeout are a storm.
+_STORM_DATAGRAMS: Final = 200
+#: For this many timeouts, the link then loses one datagram in that many.
+_DAMPED_TIMEOUTS: Final = 10
+_DAMPED_ONE_IN: Final = 16
 #: The usual lengths of a header before a message.
 _HEADERS: Final = (0, 4, 8, 2, 10, 12, 16)
 _NOISE: Final = re.compile(r"<[^<>]*>|[^!-~]+")
@@ -176,7 +178,8 @@ class HostedNetwork(Network):
 
     def send(self, now_ns: int, source: int, target: int, term: int, message: Any) -> None:
         """Send a datagram or a call, unless a storm makes its link lose it."""
-        if message.label or not (self._world.knobs.damps_storms and self._sheds(source, target)):
+        may_be_lost = self._world.knobs.damps_storms and not message.label  # calls have labels
+        if not (may_be_lost and self._sheds(source, target)):
             super().send(now_ns, source, target, term, message)
 
     def _sheds(self, source: int, target: int) -> bool:

@@ -363,12 +363,12 @@ class StateReader:
         if not callable(pointer):
             getter = attrgetter(pointer if isinstance(pointer, str) else ".".join(pointer))
             with suppress(AttributeError):
-                found = getter(self._member)
+                attribute = getter(self._member)
                 # The key of a mapping comes before its method of the same name.
-                is_method = isinstance(found, MethodType) and not isinstance(
-                    found.__self__, Mapping
+                is_method = isinstance(attribute, MethodType) and not isinstance(
+                    attribute.__self__, Mapping
                 )
-                if found is value or is_method:
+                if attribute is value or is_method:
                     self._getters[part] = getter
         return value
 

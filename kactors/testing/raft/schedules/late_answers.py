@@ -129,7 +129,7 @@ def _late_confirmations(rng: Rng, _members: int, timeout: int) -> list[RaftFault
     # A leader that is stopped sends nothing new, so the held answers are those to its last request.
     stop = [RaftFault(Kind.STOP, span_ms=4 * timeout)] if rng.below(2) else []
     is_second_term = rng.below(2) == 1
-    return [
+    faults = [
         RaftFault(Kind.BURST, when=Moment.STEADY),
         *(_reelection(timeout) if is_second_term else ()),
         RaftFault(Kind.CLOG, after_ms=quarter, span_ms=long, pick=_INWARD),
@@ -138,9 +138,11 @@ def _late_confirmations(rng: Rng, _members: int, timeout: int) -> list[RaftFault
         RaftFault(random_choice(rng, _SILENCES), after_ms=timeout // 20, span_ms=long),
         *stop,
         RaftFault(Kind.READS, after_ms=15 * quarter, pick=2),
-        *[RaftFault(Kind.REPLAY, Target.OLD_LEADER, pick=2 * rng.below(3))] * is_second_term,
-        RaftFault(Kind.HEAL, after_ms=quarter + timeout // 50),
     ]
+    repetition = RaftFault(Kind.REPLAY, Target.OLD_LEADER, pick=2 * rng.below(3))
+    if is_second_term:
+        faults.append(repetition)
+    return [*faults, RaftFault(Kind.HEAL, after_ms=quarter + timeout // 50)]
 
 
 def _reelection(timeout: int) -> list[RaftFault]:

@@ -52,8 +52,10 @@ def _lost_leaders(rng: Rng, members: int, timeout: int) -> list[RaftFault]:
             RaftFault(Kind.DROP, when=moment),
             RaftFault(Kind.HEAL),
             RaftFault(isolation, span_ms=long, pick=rng.below(members - 1)),
-            *[RaftFault(Kind.BURST, pick=rng.below(2))] * min(1, rng.below(3)),
         ]
+        writes = RaftFault(Kind.BURST, pick=rng.below(2))
+        if rng.below(3):
+            faults.append(writes)
         moment = random_choice(rng, (Moment.ELECTION, Moment.COMMIT))
     last = random_choice(rng, (Kind.BURST, Kind.BURST, Kind.BOUNCE_ALL))
     return [*faults, RaftFault(last, when=Moment.ELECTION)]
@@ -63,20 +65,22 @@ def _stalled_disks(rng: Rng, members: int, timeout: int) -> list[RaftFault]:
     """Stall a disk of a bare quorum during a commit or an election, and then cut the power."""
     long = UNTIL_HEALED * timeout
     faults = [RaftFault(Kind.BURST, when=Moment.STEADY), RaftFault(Kind.HEAL, when=Moment.STEADY)]
-    is_election = rng.below(2)
-    down = RaftFault(Kind.LONG_BOUNCE, Target.MOST_BEHIND, span_ms=long)
-    faults += [down] * ((members - 1) // 2 - is_election)
-    if is_election:
-        faults.append(RaftFault(Kind.LONG_BOUNCE, span_ms=long))
+    is_election = rng.below(2) == 1
+    minority = [RaftFault(Kind.LONG_BOUNCE, Target.MOST_BEHIND, span_ms=long)] * (
+        (members - 1) // 2
+    )
+    if is_election:  # the leader is among those that are down
+        minority[-1] = RaftFault(Kind.LONG_BOUNCE, span_ms=long)
     target = Target.MOST_AHEAD if is_election or rng.below(2) else Target.LEADER
     when = Moment.CAMPAIGN if is_election else None
     return [
         *faults,
+        *minority,
         RaftFault(Kind.STALLED_DISK, target, span_ms=timeout // 5, when=when),
         RaftFault(Kind.BURST),
         RaftFault(Kind.BOUNCE_ALL, after_ms=timeout // 6),
         # The members show what they have kept before those that were down can replace it.
-        RaftFault(Kind.HEAL, after_ms=timeout * (2 - is_election)),
+        RaftFault(Kind.HEAL, after_ms=timeout if is_election else 2 * timeout),
     ]
 
 
