@@ -249,6 +249,19 @@ def _end_of_window(result: Result, until_ns: int | None) -> str:
     return "the end of the last pod"
 
 
+def _on_queues(comparison: Comparison) -> Iterator[str]:
+    names: dict[str, list[str]] = {}
+    for outcome in comparison.outcomes:
+        if queue := outcome.results[0]["queue"]:
+            order = "priority" if queue["sort"] == "PrioritySort" else queue["sort"]
+            rule = f"whenever they might fit, in the order of backoff, {order} and last attempt"
+        else:
+            rule = "by the executable's own rules"
+        names.setdefault(rule, []).append(outcome.name)
+    for rule, users in names.items():
+        yield f"Waiting pods were tried {rule}: {', '.join(users)}."
+
+
 def remarks(comparison: Comparison) -> Iterator[str]:
     """Yield what a table leaves out: its conditions, further priorities, and comparisons."""
     results = [outcome.results[0] for outcome in comparison.outcomes]
@@ -260,6 +273,7 @@ def remarks(comparison: Comparison) -> Iterator[str]:
     for rule, meaning in _TIES.items():
         if names := [it.name for it in comparison.outcomes if it.results[0]["ties"] == rule]:
             yield f"Of equally good nodes, {meaning} was chosen by: {', '.join(names)}."
+    yield from _on_queues(comparison)
     if len({outcome.is_executable for outcome in comparison.outcomes}) > 1:
         yield (
             'The figures under "scheduler" are those of kactors\' algorithm without an API server, '

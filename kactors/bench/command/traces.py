@@ -135,10 +135,8 @@ def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list
                 f"are of 1.{options.minor}: to compare like with like, add --kubernetes "
                 f"1.{scheduler.minor}"
             )
-    # An executable tries all waiting pods after each change, so the policies do the same.
     contenders: list[Contender] = [
-        attrs.evolve(policy, backlog=False, scheduler_name=options.scheduler_name)
-        for policy in policies
+        attrs.evolve(policy, scheduler_name=options.scheduler_name) for policy in policies
     ]
     contenders += [ExternalContender(other, options.minor) for other in schedulers]
     require_distinct([contender.name for contender in contenders])

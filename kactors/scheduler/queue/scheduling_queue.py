@@ -12,7 +12,7 @@ Source: kubernetes pkg/scheduler/backend/queue/scheduling_queue.go.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Final
+from typing import Any, Final
 
 from kactors import classes
 from kactors.scheduler.config import SchedulerConfig
@@ -36,10 +36,16 @@ class QueueContents:
 
 
 class SchedulingQueue:
-    """The scheduling queue, shared by all profiles."""
+    """The scheduling queue, shared by all profiles.
+
+    Attributes:
+        place_of: if set, as in the replay of a trace, it gives each pod's place in the queue, and
+            so replaces the QueueSort plugin and the backoff of pods that found no node.
+    """
 
     #: The period of the check for pods that have been unschedulable for too long.
     FLUSH_INTERVAL_NS: Final = 30_000_000_000
+    _RETURNS_MAX: Final = 16
 
     def __init__(
         self,
@@ -50,6 +56,7 @@ class SchedulingQueue:
         nominator: Nominator,
         config: SchedulerConfig,
     ) -> None:
+        self.place_of: Callable[[PodInfo], tuple[Any, ...]] | None = None
         self._sort = sort
         self._pre_enqueue = pre_enqueue
         self._hints = hints
@@ -85,7 +92,7 @@ class SchedulingQueue:
         if waiting is not None:
             self._nominator.update(pod, waiting.pod)
             waiting.pod = pod
-            self._active.add(uid, self._sort.sort_key(waiting), waiting)
+            self._active.add(uid, self._active_key(waiting), waiting)
             return
         waiting = self._backoff.get(uid)
         if waiting is not None:
@@ -225,6 +232,11 @@ class SchedulingQueue:
         if queued is not None:
             self._move_to_active(queued)
 
+    def reorder(self, uid: str) -> None:
+        """Ask `place_of` again for a pod; no error if it is not ready to be tried."""
+        if (queued := self._active.get(uid)) is not None:
+            self._active.add(uid, self._active_key(queued), queued)
+
     def back_off(self, uid: str, now_ns: int) -> None:
         """Move a pod to the backoff queue after an error.
 
@@ -308,15 +320,26 @@ class SchedulingQueue:
     def _requeue(self, queued: QueuedPod, strategy: Strategy, now_ns: int) -> None:
         if strategy is Strategy.SKIP:
             self._waiting.add(queued)
+        elif self.place_of and not queued.error_count and self._may_return(queued, now_ns):
+            self._move_to_active(queued)
         elif strategy is Strategy.AFTER_BACKOFF and self._backoff.backs_off(queued, now_ns):
             if not self._is_gated(queued):
                 self._backoff.add(queued)
         else:
             self._move_to_active(queued)
 
+    def _may_return(self, queued: QueuedPod, now_ns: int) -> bool:
+        """Return False for pods that keep waking each other in one instant, and block others."""
+        if now_ns > queued.timestamp_ns:
+            queued.unschedulable_count = 0
+        return queued.unschedulable_count < self._RETURNS_MAX
+
     def _move_to_active(self, queued: QueuedPod) -> None:
         if not self._is_gated(queued):
-            self._active.add(queued.pod.uid, self._sort.sort_key(queued), queued)
+            self._active.add(queued.pod.uid, self._active_key(queued), queued)
+
+    def _active_key(self, queued: QueuedPod) -> tuple[Any, ...]:
+        return self.place_of(queued.pod) if self.place_of else self._sort.sort_key(queued)
 
     def _is_gated(self, queued: QueuedPod) -> bool:
         """Run the PreEnqueue plugins; return whether one of them rejects the pod."""

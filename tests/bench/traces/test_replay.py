@@ -17,7 +17,7 @@ from kactors.bench.traces.results.meter import Meter
 from kactors.bench.traces.results.summaries import Curves, Sketch
 from kactors.bench.traces.simulation.player import Player
 from kactors.bench.traces.simulation.policies import Policy
-from kactors.bench.traces.simulation.replay import Replay, _deep_size
+from kactors.bench.traces.simulation.replay import _deep_size
 from kactors.scheduler.cache import Cache
 from kactors.scheduler.framework.plugin import (
     Code,
@@ -257,19 +257,8 @@ def test_the_meter_objects_to_a_scheduler_that_overfills_a_node():
     ]
 
 
-class ByArrival(QueueSortPlugin):
-    """The order of the backlog. The queue's own is by the last attempt, which timers change."""
-
-    name = "ByArrival"
-
-    def sort_key(self, queued, /):
-        return (-queued.pod.priority, queued.pod.uid)
-
-
 def decisions(trace, *, backlog):
-    core = with_plugin(ByArrival).scheduler(trace)
-    core.queue._backoff.backs_off = lambda _queued, _now_ns: False
-    replay = Replay(trace, core, backlog=backlog)
+    replay = Policy("default", backlog=backlog).replay(trace)
     replay.run()
     result = replay.meter.result()
     return {key: result[key] for key in ("pods", "priorities", "makespan_s", "utilization")}, result
@@ -422,9 +411,10 @@ def test_an_amount_that_is_marked_as_missing_is_a_warning(tmp_path):
     assert notes.endswith("-1 in column plan_mem counts as no memory (line 1)")
 
 
-def test_a_gang_of_unequal_pods_is_tried_until_they_come_in_an_order_that_fits(tmp_path):
+@pytest.mark.parametrize("second", [10, 11])
+def test_a_gang_of_unequal_pods_is_tried_until_they_come_in_an_order_that_fits(tmp_path, second):
     nodes = [make_node(f"n{cores}", (("cpu", 1000 * cores),)) for cores in (6, 4)]
-    text = "name,arrival,duration,cpu,gang\na,0,75,5,\nb,4,56,2,\ng0,10,54,4,g\ng1,10,54,6,g\n"
+    text = f"name,arrival,duration,cpu,gang\na,0,75,5,\nb,4,56,2,\ng0,10,54,4,g\ng1,{second},54,6,g"
 
     held, queued = (
         replayed(tmp_path, text, nodes=nodes, policy=Policy("default", backlog=backlog))

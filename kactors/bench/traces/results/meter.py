@@ -138,6 +138,7 @@ class Meter:
         notes: warnings about this replay.
         detail: the level of detail of the simulated API server; None for a replay without one.
         ties: the rule by which one of several best nodes was chosen; None for an executable.
+        queue_sort: the plugin that has ordered the waiting pods; None for an executable.
         on_pod: called once for each pod, when it leaves or the replay ends.
     """
 
@@ -152,6 +153,7 @@ class Meter:
         self.notes: list[Notice] = []
         self.detail: str | None = None
         self.ties: str | None = None
+        self.queue_sort: str | None = None
         self.on_pod: Callable[[PodRecord], None] | None = None
         self.arrived = self.window_ns = 0
         self.jobs = JobFigures()
@@ -375,6 +377,7 @@ class Meter:
             "notes": self.notes,
             "detail": self.detail,
             "ties": self.ties,
+            "queue": self.queue_sort and {"sort": self.queue_sort, "retries": "backoff"},
             "window_s": window_s,
             "nodes": self._most_nodes,
             "jobs": self.jobs.result(),

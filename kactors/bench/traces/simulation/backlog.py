@@ -13,6 +13,7 @@ import attrs
 from sortedcontainers import SortedDict
 
 from kactors.bench.traces.gpu_sharing import GpuShare
+from kactors.bench.traces.simulation.retry_order import Place, RetryOrder
 from kactors.bench.traces.simulation.rooms import SIZELESS_FILTERS, Kind, RoomCounts, Rooms
 from kactors.bench.traces.simulation.size_tree import Size, SizeTree
 from kactors.scheduler.core import SchedulerCore
@@ -23,9 +24,6 @@ from kactors.scheduler.queue.nominator import QueuedPod
 #: Filters that give another answer for a node only after it has changed or lost a pod.
 _LOCAL_FILTERS: Final = SIZELESS_FILTERS | {"NodeResourcesFit", GpuShare.name}
 _KNOWN_POST_FILTERS: Final = frozenset({"DefaultPreemption", "DynamicResources"})
-
-#: The place of a pod in the queue: the key of the QueueSort plugin, and the UID.
-_Place = tuple[tuple[Any, ...], str]
 
 
 @attrs.define(eq=False)
@@ -41,14 +39,14 @@ class _Line:
     key: Hashable
     kind: Kind
     size: Size
-    first: _Place
-    entries: "SortedDict[_Place, tuple[Sequence[PodInfo], int]]" = attrs.field(factory=SortedDict)
+    first: Place
+    entries: "SortedDict[Place, tuple[Sequence[PodInfo], int]]" = attrs.field(factory=SortedDict)
 
 
 class Backlog:
     """The pods that were taken out of a scheduler's queue."""
 
-    def __init__(self, core: SchedulerCore) -> None:
+    def __init__(self, core: SchedulerCore, order: RetryOrder) -> None:
         self._core = core
         self._usable = all(
             _is_predictable(framework, profile.plugin_args.get("NodeResourcesFit") or {})
@@ -56,9 +54,9 @@ class Backlog:
                 core.frameworks.values(), core.config.profiles, strict=True
             )
         )
-        self._sort = next(iter(core.frameworks.values())).plugins.queue_sort[0]
+        self._order = order
         self._lines: dict[Hashable, _Line] = {}
-        self._places: dict[str, tuple[_Line, _Place]] = {}
+        self._places: dict[str, tuple[_Line, Place]] = {}
         self._freed: dict[str, None] = {}
         self._trees: dict[Kind, SizeTree[_Line]] = {}
         self._counts: defaultdict[Kind, RoomCounts] = defaultdict(RoomCounts)
@@ -75,8 +73,7 @@ class Backlog:
         reasons = frozenset[str]().union(*(entry.rejected_by for entry in queued))
         if not self._usable or key is None or not reasons - {"GangScheduling"} <= _LOCAL_FILTERS:
             return
-        first = QueuedPod(pods[0], added_ns=arrived_ns, timestamp_ns=arrived_ns)
-        place = (self._sort.sort_key(first), pods[0].uid)
+        place = self._order.place_of(pods[0])
         if (line := self._lines.get(key)) is None:
             kind = Kind.of(pods, framework)
             line = _Line(key, kind, kind.size_of(pods, minimum), place)
@@ -93,6 +90,22 @@ class Backlog:
         for pod in pods:
             self._core.queue.delete(pod.uid)
             self._places[pod.uid] = (line, place)
+
+    def reorder(self, uid: str) -> None:
+        """Move a pod, with its gang, to its new place; no error if it is not here."""
+        if uid not in self._places or self._places[uid][1][-1] != uid:
+            return  # A gang moves with its first member.
+        line, old = self._places[uid]
+        pods, _ = entry = line.entries.pop(old)
+        place = self._order.place_of(pods[0])
+        line.entries[place] = entry
+        self._places.update((pod.uid, (line, place)) for pod in pods)
+        self._note_first(line)
+
+    def _note_first(self, line: _Line) -> None:
+        line.first = line.entries.peekitem(0)[0]
+        if line not in self._failed:
+            self._trees[line.kind].add(line, line.size, line.first)
 
     def give_back(self, uid: str) -> None:
         """Return a pod to the queue, with the rest of its gang; no error if it is not here."""
@@ -123,7 +136,7 @@ class Backlog:
         if best is None:
             self._freed = {}
             return ""
-        uid = best.first[1]
+        uid = best.first[-1]
         self._release(best, best.first)
         return uid
 
@@ -134,12 +147,10 @@ class Backlog:
                 del self._trees[line.kind]
                 self._counts.pop(line.kind, None)
 
-    def _release(self, line: _Line, place: _Place) -> None:
+    def _release(self, line: _Line, place: Place) -> None:
         pods, arrived_ns = line.entries.pop(place)
         if line.entries:
-            line.first = line.entries.peekitem(0)[0]
-            if line not in self._failed:
-                self._trees[line.kind].add(line, line.size, line.first)
+            self._note_first(line)
         else:
             del self._lines[line.key]
             self._failed.pop(line, None)

@@ -18,6 +18,7 @@ from kactors.bench.traces.results.meter import Meter
 from kactors.bench.traces.simulation.backlog import Backlog
 from kactors.bench.traces.simulation.gang_ports import has_gang_port
 from kactors.bench.traces.simulation.player import Player
+from kactors.bench.traces.simulation.retry_order import RetryOrder
 from kactors.scheduler.binding import Binding
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import EvictPod, PatchPodStatus
@@ -56,11 +57,15 @@ class Replay:
     ) -> None:
         self.meter = Meter(trace)
         self.meter.ties = core.config.ties
+        self._order = RetryOrder(core)
+        self._has_new_room = False
+        self.meter.queue_sort = self._order.sort.name
+        core.queue.place_of = self._order.place_of
         self._until_ns = trace.until_ns
         self._core = core
         self._progress = progress
         self._holds_back = backlog
-        self._backlog = Backlog(core)
+        self._backlog = Backlog(core, self._order)
         self._player = Player(trace, self, self.meter)
         self._objects: dict[tuple[str, str], Object] = {}
         self._waiting: dict[str, tuple[Object, int]] = {}
@@ -120,6 +125,9 @@ class Replay:
         while failures <= 4 * len(self._waiting) + _TURN:
             # With only some of a gang's victims gone, a small job would overtake earlier ones.
             if not self._gang_failures and not core.cycles.is_within_group:
+                if self._has_new_room:
+                    self._has_new_room = False
+                    self._begin_pass(now_ns)
                 released = released or self._backlog.release_next()
             began_ns = cpu_ns()
             attempt = core.schedule_one(now_ns)
@@ -141,10 +149,16 @@ class Replay:
                 self._bind(attempt.binding, now_ns)
         return progressed
 
+    def _begin_pass(self, now_ns: int) -> None:
+        for uid in self._order.begin_pass(now_ns):
+            self._backlog.reorder(uid)
+            self._core.queue.reorder(uid)
+
     def _bind(self, binding: Binding, now_ns: int) -> None:
         uid, node = binding.pod.uid, binding.pod.node_name
         self._core.cycles.bound(binding)
         pod, _ = self._waiting.pop(uid)
+        self._order.remove(uid)
         self._reasons.pop(uid, None)
         # Preemption prefers the victims that have started last.
         status = {"startTime": format_time(now_ns)}
@@ -162,6 +176,8 @@ class Replay:
         for effect in attempt.effects:
             if isinstance(effect, EvictPod):
                 self._player.evicted(effect.pod.uid, preempted=True)
+                # Victims leave one by one, each with a pass, so that the last one is the youngest.
+                self._begin_pass(self._player.now_ns)
             elif isinstance(effect, PatchPodStatus):
                 if effect.reason:
                     self._reasons[effect.pod.uid] = effect.message
@@ -212,6 +228,7 @@ class Replay:
             if spec.get("schedulerName", "default-scheduler") not in core.frameworks:
                 obj = {**obj, "spec": {**spec, "schedulerName": next(iter(core.frameworks))}}
             self._waiting[obj["metadata"]["uid"]] = (obj, now_ns)
+            self._order.add(obj["metadata"]["uid"], now_ns)
             if "schedulingGroup" in spec:
                 group = spec["schedulingGroup"]["podGroupName"]
                 self._backlog.give_back(
@@ -227,6 +244,7 @@ class Replay:
                 core.queue.activate(uid)
             core.node_changed(old, obj, now_ns)
             self._backlog.freed(obj["metadata"]["name"])
+            self._has_new_room = True
         else:
             core.object_changed(obj["kind"], old, obj, now_ns)
 
@@ -245,9 +263,11 @@ class Replay:
             placed = core.cache.pod(uid)
             if node := placed.node_name if placed else core.nominator.node_of(uid):
                 self._backlog.freed(node)
+                self._has_new_room = True
             self._waiting.pop(uid, None)
             self._reasons.pop(uid, None)
             core.pod_changed(obj, None, now_ns)
+            self._order.remove(uid)
         elif obj["kind"] == "Node":
             core.node_changed(self._objects.pop(("Node", key_of(obj))), None, now_ns)
         else:
@@ -260,6 +280,11 @@ class Replay:
             return
         uid, (pod, _) = next(iter(self._waiting.items()))
         reason = self._reasons.get(uid, "its gang is incomplete, or a plugin holds it back")
+        if name := field(pod, "spec", "schedulingGroup", "podGroupName"):
+            # Only the members that found no node have the reasons of the filters.
+            members = self._core.groups.members(pod["metadata"]["namespace"], name)
+            reasons = (self._reasons.get(member, "") for member in (uid, *members))
+            reason = next((text for text in reasons if text.startswith("0/")), reason)
         if has_gang_port(host_ports(pod["spec"])):
             reason = reason.replace(NodePorts.REFUSED.reasons[0], "node(s) had a pod of this job")
         self.meter.notes.append(still_waiting(len(self._waiting), pod["metadata"]["name"], reason))
