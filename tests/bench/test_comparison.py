@@ -68,3 +68,15 @@ def test_a_ratio_of_one_round_or_of_none_claims_no_difference():
     assert Ratio.of([1.0], [2.0]).as_json() == {
         "estimate": 2.0, "low": None, "high": None, "rounds": 1, "significant": False,
     }  # fmt: skip
+
+
+def test_one_slow_round_does_not_reverse_a_significant_difference() -> None:
+    with_outlier = (100.0, 101.0, 99.0, 100.5, 99.5, 102.0, 98.0, 300.0)
+    higher = (120.0, 121.0, 119.0, 120.5, 119.5, 122.0, 118.0, 123.0)
+
+    rise = Change("time", with_outlier, higher, more_is_better=False)
+    fall = Change("time", higher, with_outlier, more_is_better=False)
+
+    assert str(rise) == "time: 100.2 before, 120.2 now (20.0% worse)"
+    assert (rise.regressed(0.1), rise.regressed(0.3), fall.regressed()) == (True, False, False)
+    assert RateComparison(with_outlier, higher).verdict == "20.0% faster"

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from math import comb, cos, exp, log, pi, sin, sqrt, tan
 from pathlib import Path
-from statistics import fmean, stdev
+from statistics import fmean, median, stdev
 from typing import Any, Final
 
 import attrs
@@ -42,7 +42,8 @@ class RateComparison:
     @property
     def ratio(self) -> float:
         """The ratio of the new rate to the old one."""
-        return (sum(self.now) / len(self.now)) / (sum(self.before) / len(self.before))
+        before, now = _levels(self.before, self.now)
+        return now / before
 
     @property
     def differs(self) -> bool:
@@ -77,17 +78,19 @@ class Change:
         return chance_of(self.before, self.now) <= _BELIEVED
 
     def regressed(self, tolerance: float = 0.0) -> bool:
-        """Return whether the figure is significantly worse, by more than a share of its mean."""
-        before, now = fmean(self.before), fmean(self.now)
+        """Return whether the figure is significantly worse, by more than a share of its level."""
+        before, now = _levels(self.before, self.now)
         loss = before - now if self.more_is_better else now - before
         return loss > tolerance * before and self.differs
 
     def __str__(self) -> str:
-        """Return both means, and what to make of their difference."""
-        before, now = fmean(self.before), fmean(self.now)
+        """Return both levels, and what to make of their difference."""
+        before, now = _levels(self.before, self.now)
         if self.differs:
-            verdict = "worse" if self.regressed() else "better"
-            verdict = f"{abs(now / before - 1):.1%} {verdict}" if before else verdict
+            verdict = "worse" if self.regressed() else "better" if before != now else "changed"
+            verdict = (
+                f"{abs(now / before - 1):.1%} {verdict}" if before and now != before else verdict
+            )
         elif before == now:
             verdict = "the same"
         elif can_differ(len(self.before), len(self.now)):
@@ -106,6 +109,22 @@ class Change:
             "significant": self.differs,
             "worse": self.regressed(),
         }
+
+
+def _levels(before: Sequence[float], now: Sequence[float]) -> tuple[float, float]:
+    """Return the means, unless outliers turn them against a difference that the ranks show.
+
+    Then return the medians.
+
+    Example:
+        >>> _levels([10, 11, 9, 10, 10, 11, 9, 50], [12] * 8)
+        (10.0, 12.0)
+    """
+    means = fmean(before), fmean(now)
+    rise = sum((new > old) - (new < old) for old in before for new in now)
+    if rise * (means[1] - means[0]) > 0 or chance_of(before, now) > _BELIEVED:
+        return means
+    return median(before), median(now)
 
 
 @attrs.frozen
