@@ -11,3 +11,6 @@ Clock = Callable[[], int]
 wall_ns: Clock = time.perf_counter_ns
 #: The time that this process has computed.
 cpu_ns: Clock = time.process_time_ns
+#: The same for this thread, for short times: under a limit on CPU time, Linux advances the clock
+#: of a process only with the kernel's ticks.
+thread_cpu_ns: Clock = time.thread_time_ns

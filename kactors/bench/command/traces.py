@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from math import isfinite
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import attrs
 
@@ -27,6 +27,9 @@ if TYPE_CHECKING:
     from kactors.bench.traces.inflation import Inflation
     from kactors.bench.traces.results.comparing import Comparison, Contender
     from kactors.bench.traces.simulation.policies import Policy
+
+#: A change of a node after more than ten years has a date, which counts from 1970.
+_DATES_FROM_NS: Final = 10 * 365 * 86_400 * 10**9
 
 
 def compare_on_trace(options: BenchOptions) -> Judgement:
@@ -207,6 +210,13 @@ def _generated_trace(options: BenchOptions, description: str) -> Trace:
             changes.append(event)
         texts += notes
     changes.sort(key=lambda change: change.at_ns)
+    if dates := [change.at_ns for change in changes if change.at_ns > _DATES_FROM_NS]:
+        changes = [
+            it._replace(at_ns=it.at_ns - dates[0]) if it.at_ns >= dates[0] else it for it in changes
+        ]
+        changes.sort(key=lambda change: change.at_ns)
+        text = "the generated pods begin to arrive at the first date of a node"
+        texts.append(assumption("first-date", text))
     trace = generate(
         description,
         options.pods or GENERATED_PODS,

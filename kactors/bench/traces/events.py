@@ -1,6 +1,7 @@
 """The events of a trace, whatever its format. Times are in nanoseconds."""
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
@@ -85,15 +86,31 @@ class NodeChange(NamedTuple):
     Attributes:
         action: ``put``, ``remove``, ``cordon`` or ``uncordon``.
         node: the object, for ``put``.
+        rows: the number of rows of files that it stands for.
     """
 
     at_ns: int
     name: str
     action: str
     node: Object | None = None
+    rows: int = 0
 
 
 Event = PodArrival | NodeChange
+
+
+@attrs.define
+class RowCount:
+    """The number of rows that were read, and of those that are replayed or left out by reason."""
+
+    read: int = 0
+    replayed: int = 0
+    left_out: Counter[str] = attrs.field(factory=Counter)
+
+    def __str__(self) -> str:
+        reasons = ", ".join(f"{name}: {count:,}" for name, count in self.left_out.most_common())
+        rest = f"; left out: {self.left_out.total():,} ({reasons})" if reasons else ""
+        return f"Rows read: {self.read:,}; replayed: {self.replayed:,}{rest}."
 
 
 @attrs.frozen(kw_only=True)
@@ -112,6 +129,7 @@ class Trace:
         shares_gpus: whether pods with a `PodArrival.gpu_share` share GPUs.
         notes: what was ignored or assumed, one sentence each.
         formats: each file, with the format in which it was read.
+        rows: what became of the rows of all files; None for a generated workload.
     """
 
     title: str
@@ -127,6 +145,7 @@ class Trace:
     shares_gpus: bool = False
     notes: tuple[Notice, ...] = ()
     formats: tuple[tuple[str, str], ...] = ()
+    rows: RowCount | None = attrs.field(default=None, eq=False)
 
 
 class Notes:
@@ -135,9 +154,11 @@ class Notes:
     Attributes:
         format: the format in which the file is read.
         index: the place of the file among those of its trace.
+        rows: the count of rows, which the files of a trace share.
     """
 
-    def __init__(self, file: str, index: int = 0) -> None:
+    def __init__(self, file: str, index: int = 0, rows: RowCount | None = None) -> None:
+        self.rows = rows or RowCount()
         self.index = index
         self.format = ""
         self._file = file
@@ -152,8 +173,9 @@ class Notes:
         """Count a case of missing or ambiguous input."""
         self.add(assumption(topic, text), line)
 
-    def skip(self, topic: str, text: str, line: int = 0) -> None:
-        """Count a record that is left out of the trace."""
+    def skip(self, topic: str, text: str, line: int = 0, rows: int = 1) -> None:
+        """Count a record that is left out of the trace, with the rows that it stands for."""
+        self.rows.left_out[topic] += rows
         self.add(Notice("record-skipped", text, topic=topic), line)
 
     def __iter__(self) -> Iterator[Notice]:

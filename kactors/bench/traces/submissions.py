@@ -19,6 +19,7 @@ class Origin(NamedTuple):
             are submitted at one time; empty if it has none.
         is_named: whether the file gives the name of the pod.
         notes: the warnings that apply if the submission is replayed.
+        rows: the number of rows that it stands for, such as the events of one task.
     """
 
     file: int = 0
@@ -26,6 +27,7 @@ class Origin(NamedTuple):
     identity: tuple[str, ...] = ()
     is_named: bool = True
     notes: tuple[Notice, ...] = ()
+    rows: int = 1
 
 
 class Submission(NamedTuple):
@@ -52,6 +54,11 @@ class Submission(NamedTuple):
     def at_ns(self) -> int:
         """The time at which the pods arrive."""
         return self.arrival.at_ns
+
+    @property
+    def rows(self) -> int:
+        """The number of rows of files that it stands for."""
+        return self.origin.rows
 
     def noted(self, note: Notice) -> "Submission":
         """Return the submission with one more warning."""

@@ -20,7 +20,7 @@ NODES = [make_node(name, (("cpu", 4000), ("memory", 16 * GIB))) for name in "abc
 #: What is measured on this machine, or only describes the input.
 NO_FIGURES = {
     *("cpu_seconds", "pods_per_cpu_second", "attempt_s", "memory_bytes"),
-    *("title", "formats", "notes"),
+    *("title", "formats", "notes", "rows"),
 }
 quick = settings(max_examples=settings().max_examples // 2)
 

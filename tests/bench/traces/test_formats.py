@@ -64,6 +64,7 @@ def test_a_damaged_file_gives_a_trace_or_an_error(tmp_path, name):
         files = [written(tmp_path, bytes(data), str(n)) for n, data in enumerate(contents)]
         with contextlib.suppress(TraceError), load_trace(files, nodes=NODES, pods=50) as trace:
             assert overview(trace).pods == trace.pods
+            assert trace.rows.read == trace.rows.replayed + sum(trace.rows.left_out.values())
 
 
 def test_the_second_of_two_helios_jobs_that_fill_a_node_waits(tmp_path):

@@ -41,8 +41,9 @@ def test_the_offered_load_is_the_work_over_the_capacity_between_the_arrivals(tmp
             "nvidia.com/gpu": 0,
         },
     }
-    assert str(found).splitlines()[:3] == [
+    assert str(found).splitlines()[:4] == [
         f"Read {file} as CSV.",
+        "Rows read: 5; replayed: 5.",
         "3 jobs with 4 pods arrive over 100 s, on 2 nodes.",
         "  cpu: 8 cores requested in all, capacity 8 cores, offered load 50% over 100 s",
     ]

@@ -16,6 +16,8 @@ Row = dict[str, str]
 #: as ``topic: text``, and the seconds by which it arrives later than it says.
 NOTES: Final = "(notes)"
 SHIFT: Final = "(shift)"
+#: Another is the number of rows of files that it stands for, if that is not 1.
+ROWS: Final = "(rows)"
 
 
 class Converter:

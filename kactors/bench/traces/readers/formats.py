@@ -60,12 +60,15 @@ class Formats:
         trace_format: the name of a built-in format, or the path of a mapping file.
         columns: the texts of ``--column``.
 
+    Attributes:
+        family: the built-in format that the user has named; empty if there is none.
+
     Raises:
         TraceError: an argument is invalid.
     """
 
     def __init__(self, trace_format: str | None = None, columns: Sequence[str] = ()) -> None:
-        self._family = ""
+        self.family = ""
         self._own: list[Layout] = []
         self._of_pods: dict[str, Column] = {}
         self._of_nodes: dict[str, Column] = {}
@@ -85,8 +88,8 @@ class Formats:
 
     def _choose(self, name: str) -> None:
         if name.lower() in family_names():
-            self._family = name.lower()
-            self._unused[self._family] = f"--format {name}: no file has this format"
+            self.family = name.lower()
+            self._unused[self.family] = f"--format {name}: no file has this format"
         elif exists(name):  # noqa: PTH110 - Path.exists raises for a name that is too long
             self._own = read_mappings(Path(name))
             for index, layout in enumerate(self._own):
@@ -149,14 +152,14 @@ class Formats:
         return (layout for layout in self._own if fnmatchcase(Path(file).name, layout.files))
 
     def _candidates(self) -> list[Layout]:
-        layouts = () if self._family == "csv" else built_in_layouts().values()
-        return sorted(layouts, key=lambda layout: layout.family != self._family)
+        layouts = () if self.family == "csv" else built_in_layouts().values()
+        return sorted(layouts, key=lambda layout: layout.family != self.family)
 
     def _built_in(self, cells: Sequence[str], names: list[str]) -> Match | None:
         joined = [name.replace("_", "") for name in names]
         for layout in self._candidates():
             if layout.family == "sacct":
-                fits = is_sacct_header(joined if self._family == "sacct" else cells)
+                fits = is_sacct_header(joined if self.family == "sacct" else cells)
             else:
                 marks = [mark.replace("_", "") for mark in layout.marks]
                 fits = bool(marks) and all(mark in joined for mark in marks)
@@ -184,7 +187,7 @@ class Formats:
         row = ",".join(map(_plain_cell, cells[:_WIDEST]))
         for layout in self._candidates():
             # Any table of 18 numbers would pass for the Standard Workload Format.
-            if layout.family == "swf" != self._family and not delimiter.isspace():
+            if layout.family == "swf" != self.family and not delimiter.isspace():
                 continue
             width = len(layout.header)
             if any(len(own.header) == width for own in self._own_of(file)):
@@ -200,7 +203,7 @@ class Formats:
             TraceError: several mappings fit.
         """
         numbers = [str(index + 1) for index in range(width)]
-        named = [layout for layout in self._candidates() if layout.family == self._family]
+        named = [layout for layout in self._candidates() if layout.family == self.family]
         fitting = [
             layout
             for layout in (*self._own_of(file), *named)
@@ -275,7 +278,7 @@ class Formats:
             for layout in self._candidates()
             if layout.family in self._unused and (layout.header or layout.marks)
         ]
-        return f"--format {self._family} needs {' or '.join(forms)}" if forms else ""
+        return f"--format {self.family} needs {' or '.join(forms)}" if forms else ""
 
     def unused(self) -> list[str]:
         """Return a sentence on each option that no file has needed so far."""

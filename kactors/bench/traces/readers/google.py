@@ -14,7 +14,7 @@ from operator import itemgetter
 from tempfile import TemporaryFile
 from typing import ClassVar, Final
 
-from kactors.bench.traces.readers.converters import Converter, Row, number_in
+from kactors.bench.traces.readers.converters import ROWS, Converter, Row, number_in
 from kactors.bench.traces.readers.spool import SortedRecords
 from kactors.evidence.notice import Notice
 
@@ -65,6 +65,8 @@ class _Histories(Converter, ABC):
             values = [row.get(name, "") for name in self.VALUES]
             # With the length in front, task 2 comes before task 10.
             self._records.add(((len(key), key), int(time_us), kind, values, self.notes.index))
+        else:
+            self.notes.rows.left_out["after-the-end"] += 1
         return ()
 
     def rest(self) -> Iterator[Row]:
@@ -95,6 +97,7 @@ class _Histories(Converter, ABC):
             else:
                 text = "an event that is recorded more than once counts as one"
                 self.notes.add(Notice("records-merged", text))
+                self.notes.rows.left_out["repeated"] += 1
 
     @abstractmethod
     def of_history(self, key: str, events: Sequence[_Event]) -> Iterator[Row]:
@@ -144,6 +147,7 @@ class Tasks2011(_Histories):
                     submitted_us = time_us if kind == "SUBMIT" else 0
                 given = self.given(values)
                 run = {**given, **run} if state == "running" else {**run, **given}
+                run[ROWS] = str(int(run.get(ROWS, 0)) + 1)
                 if kind in {"SCHEDULE", "UPDATE_RUNNING"}:
                     run.setdefault("scheduled", str(time_us))
                     is_known = submitted_us and kind == "SCHEDULE"
@@ -196,19 +200,20 @@ class Machines2011(_Histories):
         for _, _, values in reversed(events):
             capacity.update(self.given(values))
         if len(capacity) < len(self.VALUES):
-            self.notes.skip("no-capacity", "a machine without a capacity was ignored")
+            self.notes.skip(
+                "no-capacity", "a machine without a capacity was ignored", rows=len(events)
+            )
             return
         exists = was_removed = False
         for time_us, kind, values in events:
             capacity.update(self.given(values))
             row = {"machine_id": key, "time": str(time_us), "pods": _TASKS_OF_A_MACHINE, **capacity}
-            if kind == "REMOVE":
-                if exists:
-                    yield {**row, "change": "remove-node"}
-                exists, was_removed = False, True
-            elif kind == "ADD" or exists or not was_removed:
-                exists = True
-                yield {**row, "change": "add-node"}
+            was_removed |= kind == "REMOVE"
+            if exists or kind == "ADD" or not was_removed:
+                exists = kind != "REMOVE"
+                yield {**row, "change": "add-node" if exists else "remove-node"}
+            else:
+                self.notes.rows.left_out["no-change"] += 1
 
 
 class Machines2019(Machines2011):

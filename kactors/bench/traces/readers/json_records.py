@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import Notes
-from kactors.bench.traces.readers.converters import Row
+from kactors.bench.traces.readers.converters import ROWS, Row
 from kactors.bench.traces.readers.refusals import KNOWN_FORMATS
 
 PHILLY: Final = "Philly, jobs"
@@ -83,7 +83,7 @@ def _of_philly_job(job: dict[str, Any], notes: Notes) -> Iterator[Row]:
         notes.skip("no-attempt", "a job without a recorded attempt was ignored")
         return
     if min(lengths, default=0) < 0 or len(lengths) + still_runs < len(times):
-        notes.skip("invalid-times", "an attempt without valid times was ignored")
+        notes.skip("invalid-times", "an attempt without valid times was ignored", rows=0)
     if len(attempts) > 1:
         notes.assume("one-attempt", "the attempts of a job count as one run")
     name = _text(job["jobid"])
@@ -95,4 +95,5 @@ def _of_philly_job(job: dict[str, Any], notes: Notes) -> Iterator[Row]:
             "run_time": "" if still_runs else str(sum(max(length, 0) for length in lengths)),
             "gpus": str(gpus),
             "gang": name if len(servers) > 1 else "",
+            ROWS: "0" if number else "1",
         }

@@ -18,6 +18,7 @@ from kactors.bench.traces.events import (
     Amounts,
     NodeChange,
     Notes,
+    RowCount,
     Trace,
     TraceError,
     initial_nodes,
@@ -54,9 +55,11 @@ class _Contents:
         spans: the first and the last arrival in each file that has pods.
         sizes: the capacities of the nodes.
         listed: how often each name occurs among the nodes that exist from the start.
+        rows: the number of rows that the entries stand for.
     """
 
     spool: Spool
+    rows: int = 0
     spans: dict[int, tuple[int, int]] = attrs.field(factory=dict)
     sizes: dict[Amounts, None] = attrs.field(factory=dict)
     listed: Counter[str] = attrs.field(factory=Counter)
@@ -65,6 +68,7 @@ class _Contents:
         pods = 0
         for number, entry in enumerate(entries):
             self.spool.add(entry)
+            self.rows += entry.rows
             if isinstance(entry, Submission):
                 times = (entry.at_ns, *self.spans.get(entry.origin.file, ()))
                 self.spans[entry.origin.file] = min(times), max(times)
@@ -76,10 +80,10 @@ class _Contents:
                 progress(pods)
         self.spool.flush()
 
-    def in_order(self, speedup: float) -> Iterator[Entry]:
+    def in_order(self, speedup: float, rows: RowCount) -> Iterator[Entry]:
         """Yield each entry once, with times from the first arrival on."""
         first_ns, _ = min(self.spans.values())
-        for entry in without_repeats(self.spool, self.spans):
+        for entry in without_repeats(self.spool, self.spans, rows):
             at_ns = max(entry.at_ns - first_ns, 0)
             at_ns = at_ns if speedup == 1 else round(at_ns / speedup)
             if isinstance(entry, NodeChange):
@@ -117,7 +121,8 @@ def load_trace(
         TraceError: a file or a mapping is invalid, there are no nodes, or no pod requests anything.
     """
     by_name = {name.lower(): value for name, value in (priorities or {}).items()}
-    notes = [Notes(str(file), index) for index, file in enumerate(files)]
+    rows = RowCount()
+    notes = [Notes(str(file), index, rows) for index, file in enumerate(files)]
     title, window = " + ".join(file.name for file in files), Window(pods, until_ns)
     with TemporaryFile(prefix="kactors-trace-") as scratch:
         replayed, job_sizes = Spool(scratch), JobSizes(scratch)
@@ -131,14 +136,19 @@ def load_trace(
             stated = [] if contents.sizes else reading.spare_nodes()
             contents.add(initial_nodes(stated))
             machine = Machine(contents.sizes, stated, is_batch=reading.is_batch)
-            for entry in window.cut(machine.fitted(contents.in_order(speedup))):
+            accounted = rows.left_out.total() + contents.rows
+            for entry in window.cut(machine.fitted(contents.in_order(speedup, rows))):
                 replayed.add(entry)
+                rows.replayed += entry.rows
                 if isinstance(entry, Submission):
                     job_sizes.add(entry)
                     for note in entry.origin.notes:
                         notes[entry.origin.file].add(note, entry.origin.line)
             replayed.flush()
             job_sizes.flush()
+        # The window does not read the entries after its end, so they are what remains.
+        rows.left_out["beyond-limit"] = accounted - rows.replayed - rows.left_out.total()
+        rows.left_out = +rows.left_out
         if not window.requested:
             raise TraceError(
                 f"{title}: no pod requests anything, so every scheduler would look the same: add "
@@ -164,6 +174,7 @@ def load_trace(
         trace = window.trace(title, lambda: job_sizes.filled_in(replayed))
         yield attrs.evolve(
             trace,
+            rows=rows,
             speedup=speedup,
             is_batch=reading.is_batch,
             notes=(*chain.from_iterable(notes), *unused, *sorted(machine.notes), *trace.notes),

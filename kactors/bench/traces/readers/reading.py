@@ -162,6 +162,7 @@ class Reading(ExitStack):
             for line, value in values:
                 is_list = isinstance(value, list)
                 for item in value if is_list else [value]:
+                    notes.rows.read += 1
                     for given in rows_of(item, title, notes):
                         for row in converter.rows(given, 0 if is_list else line):
                             yield from rows.events(row, 0 if is_list else line)
@@ -171,6 +172,7 @@ class Reading(ExitStack):
 
 def _of_simkube(parts: Iterable[tuple[str, Any]], file: str, notes: Notes) -> Iterator[Entry]:
     for arrival in SimKubeTrace(file, notes).events(parts):
+        notes.rows.read += 1
         yield Submission(arrival, Origin(notes.index))
 
 

@@ -64,6 +64,7 @@ def json_values(stream: IO[str], file: str, notes: Notes) -> Iterator[tuple[int,
                     "what does not belong to it"
                 ) from None
             if ended:
+                notes.rows.read += 1
                 notes.skip("cut-off", "the last object is cut off, and was ignored", line)
                 return
             more = stream.read(max(_CHUNK, len(text) - position))
@@ -144,12 +145,13 @@ class Recording:
             for item in value if isinstance(value, list) else value["items"] or ():
                 yield from self._of_value(item, line, listed)
             return
+        self._notes.rows.read += 1
         deleted = value.get("type") == "DELETED"
         obj = value["object"] if "object" in value and "type" in value else value
         kind = obj.get("kind") or kind or obj["kind"]
         if value.get("type") == "BOOKMARK":
-            return
-        if kind == "Pod":
+            self._notes.rows.left_out["no-change"] += 1
+        elif kind == "Pod":
             yield from self._of_pod(obj, line, deleted=deleted)
         elif kind == "Node":
             yield from self._of_node(obj, deleted=deleted)
@@ -171,6 +173,7 @@ class Recording:
         created = metadata.get("creationTimestamp")
         key = metadata.get("uid") or f"{metadata.get('namespace')}/{metadata['name']}/{created}"
         if key in self._ended:
+            self._notes.rows.left_out["no-change"] += 1
             return
         if belongs_to_node(obj):
             self._notes.skip("pod-of-node", "a static pod or a DaemonSet's was ignored", line)
@@ -181,8 +184,10 @@ class Recording:
             if created_ns is None:
                 raise ValueError("the pod has no creationTimestamp")
             arrival = PodArrival(created_ns, replayed_pod(obj, self._notes, line), job=_job_of(obj))
-            self._pods[key] = _Pod(arrival, Origin(self._notes.index, line, ("kubectl", str(key))))
+            origin = Origin(self._notes.index, line, ("kubectl", str(key)), rows=0)
+            self._pods[key] = _Pod(arrival, origin)
         pod = self._pods[key]
+        pod.origin = pod.origin._replace(rows=pod.origin.rows + 1)
         changes = {
             condition.get("type"): self._time(condition.get("lastTransitionTime"))
             for condition in status.get("conditions") or ()
@@ -228,12 +233,12 @@ class Recording:
         for condition in field(obj, "status", "conditions", default=()):
             self._time(condition.get("lastHeartbeatTime"))
         known = self._nodes.pop(name, None)
-        if deleted:
-            if known is not None:
-                yield NodeChange(self._latest_ns, name, "remove")
-            return
-        self._nodes[name] = node
-        if known is None:
-            yield NodeChange(created_ns or START, name, "put", node)
-        elif known != node:
-            yield NodeChange(self._latest_ns, name, "put", node)
+        if not deleted:
+            self._nodes[name] = node
+        if known == self._nodes.get(name):
+            self._notes.rows.left_out["no-change"] += 1
+        elif deleted:
+            yield NodeChange(self._latest_ns, name, "remove", rows=1)
+        else:
+            at_ns = self._latest_ns if known else created_ns or START
+            yield NodeChange(at_ns, name, "put", node, rows=1)

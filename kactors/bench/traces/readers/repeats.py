@@ -11,7 +11,7 @@ from operator import attrgetter
 from typing import Final
 
 from kactors.bench.notices import assumption
-from kactors.bench.traces.events import NodeChange
+from kactors.bench.traces.events import NodeChange, RowCount
 from kactors.bench.traces.submissions import Entry, Submission
 from kactors.evidence.notice import Notice
 
@@ -26,12 +26,13 @@ _KEPT: Final = assumption(
 
 
 def without_repeats(
-    entries: Iterable[Entry], spans: Mapping[int, tuple[int, int]]
+    entries: Iterable[Entry], spans: Mapping[int, tuple[int, int]], rows: RowCount
 ) -> Iterator[Entry]:
     """Yield sorted entries with each job once.
 
     Args:
         spans: the first and the last arrival of each file, which order simultaneous jobs.
+        rows: counts the records that are merged into others.
     """
     for _, simultaneous in groupby(entries, lambda entry: entry.at_ns):
         changes: dict[str, NodeChange] = {}
@@ -39,13 +40,20 @@ def without_repeats(
         for entry in simultaneous:
             if isinstance(entry, Submission):
                 jobs.append(entry)
-            elif changes.get(entry.name) != entry:
-                changes[entry.name] = entry
+            elif changes.get(entry.name) != (change := entry._replace(rows=0)):
+                changes[entry.name] = change
                 yield entry
+            else:
+                rows.left_out["repeated"] += entry.rows
         if len(jobs) > 1:
             jobs.sort(key=lambda job: (_numbers(job), spans[job.origin.file]))
-            jobs = _distinct(jobs)
+            records, jobs = jobs, _distinct(jobs)
+            rows.left_out["repeated"] += _rows(records) - _rows(jobs)
         yield from jobs
+
+
+def _rows(jobs: Iterable[Submission]) -> int:
+    return sum(job.rows for job in jobs)
 
 
 def _numbers(job: Submission) -> list[int]:

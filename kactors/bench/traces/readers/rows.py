@@ -28,7 +28,7 @@ from kactors.bench.traces.events import (
     make_pod,
     pod_spec,
 )
-from kactors.bench.traces.readers.converters import NOTES, SHIFT, Row
+from kactors.bench.traces.readers.converters import NOTES, ROWS, SHIFT, Row
 from kactors.bench.traces.readers.formats import built_in_layouts
 from kactors.bench.traces.readers.jobs import PODS_MAX
 from kactors.bench.traces.readers.layouts import Layout, normal_name
@@ -112,7 +112,7 @@ class Rows:
         self._day_numbers = True
         self._has_pods = False
         self._row: dict[str, str] = {}
-        self._line = 0
+        self._line = self._rows = 0
         self._row_notes: list[Notice] = []
 
     def _missing(self, name: str) -> frozenset[str]:
@@ -146,13 +146,13 @@ class Rows:
 
     def events(self, row: Row, line: int) -> Iterable[Entry]:
         """Return the events of a row."""
+        self._line, self._rows, self._row = line, int(row.get(ROWS, 1)), {}
         for name, patterns in self._layout.skip.items():
             for pattern in patterns:
                 if fnmatchcase(row.get(name, "").lower(), pattern):
                     message = f"a row whose {name} is {pattern} was ignored"
-                    self._notes.skip(f"{name}={pattern}", message, line)
+                    self._skip(f"{name}={pattern}", message)
                     return ()
-        self._line, self._row = line, {}
         notes = (note.partition(": ") for note in row.get(NOTES, "").splitlines())
         self._row_notes = [assumption(topic, text) for topic, _, text in notes]
         for field, name, missing in self._sources:
@@ -164,7 +164,7 @@ class Rows:
         for field in self._layout.require:
             if field not in self._row:
                 message = f"a row without {self._headers.get(field, field)} was ignored"
-                self._notes.skip(f"no-{field}", message, line)
+                self._skip(f"no-{field}", message)
                 return ()
         for field, name, _ in self._sources:
             is_marked = row.get(name, "").lower() not in _EMPTY  # as missing, by a value such as -1
@@ -177,6 +177,9 @@ class Rows:
             known = ", ".join(name.replace("_", "-") for name in _ACTIONS)
             raise ValueError(f"the event {self._row['event']!r} is unknown: write pod, {known}")
         return self._pods(row)
+
+    def _skip(self, topic: str, text: str) -> None:
+        self._notes.skip(topic, text, self._line, self._rows)
 
     def _assume(self, topic: str, text: str) -> None:
         self._row_notes.append(assumption(topic, text))
@@ -285,7 +288,7 @@ class Rows:
 
     def _names(self, name: str, count: int | None) -> Sequence[str]:
         if count == 0:
-            self._notes.skip("no-replicas", "a row with 0 replicas was ignored", self._line)
+            self._skip("no-replicas", "a row with 0 replicas was ignored")
         if count is None or count == 1:
             return (name,)
         return [f"{name}-{number}" for number in range(count)]
@@ -305,9 +308,10 @@ class Rows:
         count = self._count("replicas")
         if (count or 0) > NODES_MAX:
             raise ValueError(f"{count:,} nodes are too many: the limit is {NODES_MAX:,}")
-        for name in self._names(given, count):
+        for number, name in enumerate(self._names(given, count)):
             node = make_node(name, capacity, labels) if action == "put" else None
-            yield NodeChange(START if at_ns is None else at_ns, name, action, node)
+            rows = 0 if number else self._rows
+            yield NodeChange(START if at_ns is None else at_ns, name, action, node, rows)
 
     def _wait(self, at_ns: int | None, start_ns: int | None) -> int | None:
         """Return the recorded wait. An invalid one is no error, as a replay can do without."""
@@ -362,8 +366,7 @@ class Rows:
             if not self._layout.family:
                 raise ValueError("this pod ends before it begins")
             # Users cannot correct a published trace.
-            text = "a job that ends before it begins was ignored"
-            self._notes.skip("ends-too-early", text, self._line)
+            self._skip("ends-too-early", "a job that ends before it begins was ignored")
             return
         if "node" in row:
             text = "the node of a pod is ignored: the scheduler chooses it"
@@ -379,7 +382,7 @@ class Rows:
         labels, namespace = self._read("labels", cells.labels), row.get("namespace", "default")
         pod = make_pod(name, self._spec(requests), namespace=namespace, labels=labels, gang=gang)
         if count == 0:
-            self._notes.skip("no-replicas", "a row with 0 replicas was ignored", self._line)
+            self._skip("no-replicas", "a row with 0 replicas was ignored")
             return
         if count is None:
             count = 0 if self._totals and not size else 1
@@ -397,8 +400,8 @@ class Rows:
         is_whole = len(values) == len(names) or family == "sacct"
         if values and is_whole and values[0].lower() not in _EMPTY:
             identity = (family or ",".join(names), *values)
-        notes = tuple(self._row_notes)
-        return Origin(self._notes.index, self._line, identity, "name" in self._row, notes)
+        is_named, notes = "name" in self._row, tuple(self._row_notes)
+        return Origin(self._notes.index, self._line, identity, is_named, notes, self._rows)
 
     def _spec(self, requests: Amounts) -> Object:
         selector = dict(self._read("node_selector", cells.labels) or {})

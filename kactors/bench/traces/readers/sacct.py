@@ -13,15 +13,28 @@ from kactors.bench.traces.cells import KIB
 from kactors.bench.traces.readers.converters import NOTES, Converter, Row
 
 _COMMAND: Final = (
-    "sacct --allusers --allocations --parsable2 --format JobID,Submit,Start,Elapsed,AllocTRES"
+    "sacct --allusers --allocations --parsable2 --starttime DATE "
+    "--format JobID,Submit,Start,Elapsed,AllocTRES"
 )
 _CPUS: Final = ("alloccpus", "ncpus", "reqcpus")
 _NODES: Final = ("nnodes", "allocnodes", "reqnodes")
 _TRES: Final = ("alloctres", "reqtres")
 _GRES: Final = ("allocgres", "reqgres")
 _AMOUNTS: Final = (*_TRES, *_CPUS, *_NODES, *_GRES, "reqmem")
-#: The columns in which a value that is cut off would be misread.
-_WHOLE: Final = ("jobid", "jobidraw", "submit", "start", "end", "elapsed", "elapsedraw", *_AMOUNTS)
+#: The columns in which a value that is cut off would be misread, each with the groups of columns
+#: that can stand in for it.
+_SUBSTITUTES: Final = {
+    **dict.fromkeys(("jobid", "jobidraw"), ("jobid", "jobidraw")),
+    **dict.fromkeys(
+        ("start", "end", "elapsed", "elapsedraw"), ("elapsed", "elapsedraw", "start end")
+    ),
+    **dict.fromkeys((*_TRES, *_GRES, "reqmem"), ("alloctres",)),
+    **dict.fromkeys(_CPUS, ("alloctres", "alloccpus", "ncpus")),
+    **dict.fromkeys(_NODES, ("alloctres", "nnodes", "allocnodes")),
+    "submit": (),
+}
+#: Old releases write this number, which is made of the letters, for "gpu" in AllocGRES.
+_GPU_NAMES: Final = frozenset({"gpu", "7696487"})
 _AMOUNT: Final = re.compile(r"(\d{1,18}(?:\.\d{1,9})?)([KMGTP]?)([cn?]?)")
 #: Records of old releases have this bit in ReqMem for "each CPU", and newer ones print it as is.
 _PER_CPU_FLAG: Final = 2**31 * KIB**2
@@ -68,18 +81,20 @@ class SacctConverter(Converter):
         if "." in row.get("jobid", "") + row.get("jobidraw", ""):
             self.notes.skip("job-step", "a job step was ignored, as it runs within its job", line)
             return ()
-        for name in _WHOLE:
-            if row.get(name, "").endswith("+"):
-                raise ValueError(f"column {name}: {row[name]!r} is cut off: run `{_COMMAND}`")
-        state = row.get("state", "").upper()
+        state, allocated = row.get("state", "").upper(), row.get("alloctres")
+        got_nothing = allocated == "" or "0" in map(row.get, ("alloccpus", "ncpus"))
         if (
             row.get("start", "?").lower() in _NO_TIME
             or state.startswith(("PENDING", "REVOKED"))
             or row.get("nodelist", "").startswith("None assi")
-            or (row.get("alloctres") == "" and not _has_run(row))
+            or (
+                (got_nothing or (state.startswith("CANCEL") and not allocated))
+                and not _has_run(row)
+            )
         ):
             self.notes.skip("never-started", "a job that never started was ignored", line)
             return ()
+        row = self._without_cut_values(row, line)
         if row.get("elapsed", "").count(":") == 1:
             row["elapsed"] = f"00:{row['elapsed']}"
         row = {**row, **_totals(row), "jobid": row.get("jobid") or row.get("jobidraw", "")}
@@ -89,6 +104,17 @@ class SacctConverter(Converter):
                 f"{leader}-{''.join(filter(str.isdecimal, row.get('submit', '')))}"
             )
         return ({**row, NOTES: "\n".join(self._notes_on(row, state))},)
+
+    def _without_cut_values(self, row: Row, line: int) -> Row:
+        """Return a row without the values that are cut off, if others say the same."""
+        cut = [name for name in _SUBSTITUTES if row.get(name, "").endswith("+")]
+        whole = {**row, **dict.fromkeys(cut, "")}
+        for name in cut:
+            if not any(all(map(whole.get, group.split())) for group in _SUBSTITUTES[name]):
+                raise ValueError(f"column {name}: {row[name]!r} is cut off: run `{_COMMAND}`")
+            text = f"a shortened value in column {name} is ignored, and other columns are used"
+            self.notes.assume(f"shortened-{name}", text, line)
+        return whole
 
     def _notes_on(self, row: Row, state: str) -> Iterator[str]:
         still_ran = state.startswith(("RUNNING", "SUSPENDED")) or row.get("end") == "Unknown"
@@ -108,6 +134,10 @@ class SacctConverter(Converter):
             yield f"clusters: a job of the cluster {other} shares the nodes with {self._cluster}"
         for name in _tres(row.get("alloctres") or row.get("reqtres", "")):
             if not _KNOWN_TRES.fullmatch(name):
+                yield f"no-{name}: the resource {name} is ignored"
+        for part in filter(None, (row.get("allocgres") or row.get("reqgres", "")).split(",")):
+            if not _GPU_NAMES & {*part.split(":")[:2]} and part != "(null)":
+                name = part.removeprefix("gres:").partition(":")[0]
                 yield f"no-{name}: the resource {name} is ignored"
 
 
@@ -168,4 +198,5 @@ def _gpus(tres: dict[str, str]) -> Decimal | int:
 def _gres(text: str) -> int:
     """Return the GPUs in a list such as ``gpu:v100:2``, as Slurm wrote it before 20.11."""
     parts = [part.split(":") for part in text.split(",")]
-    return sum(int(part[-1]) if part[-1].isdecimal() else 1 for part in parts if "gpu" in part[:2])
+    counts = (part[1:] for part in parts if _GPU_NAMES & {*part[:2]})
+    return sum(int(rest[-1]) if rest and rest[-1].isdecimal() else 1 for rest in counts)

@@ -110,7 +110,12 @@ class SimKubeTrace:
                 yield from self._scale(_owner(obj), workload, 0, now_ns)
             else:
                 text = "the deletion of an object that is not replayed was ignored"
-                self._notes.skip("deletion", text)
+                self._skip("deletion", text)
+
+    def _skip(self, topic: str, text: str) -> None:
+        """Count an ignored object as a row, as each pod that is derived counts as one."""
+        self._notes.rows.read += 1
+        self._notes.skip(topic, text)
 
     def _applied(self, obj: Object, now_ns: int) -> Iterator[PodArrival]:
         owner, kind = _owner(obj), obj["kind"]
@@ -120,7 +125,7 @@ class SimKubeTrace:
         template = field(part, "template", default=part)  # SimKube's path of a ReplicaSet is /spec
         if kind == "DaemonSet" or len(paths) > 1 or not field(template, "spec", "containers"):
             text = f"the pods of a {kind} cannot be derived, so it was ignored"
-            self._notes.skip(f"kind-{kind}", text)
+            self._skip(f"kind-{kind}", text)
             return
         metadata = {**obj["metadata"], "labels": field(template, "metadata", "labels")}
         pod = replayed_pod({"metadata": metadata, "spec": template["spec"]}, self._notes)

@@ -76,8 +76,9 @@ class Spool:
             if not has_pods:
                 yield NodeChange(*values)
                 continue
-            arrival, (file, line, identity, is_named, texts), count, amounts, totals, *rest = values
+            arrival, source, count, amounts, totals, *rest = values
+            file, line, identity, is_named, texts, rows = source
             notes = tuple([self._notes[text] for text in texts])
-            origin = Origin(file, line, tuple(identity), is_named, notes)
+            origin = Origin(file, line, tuple(identity), is_named, notes, rows)
             requests = tuple(map(tuple, amounts))
             yield Submission(PodArrival(*arrival), origin, count, requests, tuple(totals), *rest)

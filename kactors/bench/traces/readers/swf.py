@@ -12,7 +12,7 @@ from typing import Final
 
 from kactors.api.objects import Object
 from kactors.bench.traces.events import make_node
-from kactors.bench.traces.readers.converters import NOTES, SHIFT, Converter, Row, number_in
+from kactors.bench.traces.readers.converters import NOTES, ROWS, SHIFT, Converter, Row, number_in
 from kactors.bench.traces.readers.jobs import PODS_MAX
 from kactors.bench.traces.readers.spool import SortedRecords
 
@@ -58,6 +58,8 @@ class SwfConverter(Converter):
         if status in _PARTIAL:
             for name in ("submit_time", "run_time"):
                 number_in(row, name)  # fails now, with a line
+            # `rest` takes back those that no row of a whole job replaces.
+            self.notes.rows.left_out["partial-execution"] += 1
             files = self._partial.setdefault(job, {})
             files.setdefault(self.notes.index, Counter())[tuple(row.items())] += 1
             return ()
@@ -91,7 +93,8 @@ class SwfConverter(Converter):
             )
             seconds = sum(max(number_in(part, "run_time"), Decimal(0)) for part in parts)
             note = "partial-executions: the partial executions of a job count as one run"
-            yield {**first, "run_time": f"{seconds:f}", NOTES: note}
+            self.notes.rows.left_out["partial-execution"] -= len(parts)
+            yield {**first, "run_time": f"{seconds:f}", NOTES: note, ROWS: str(len(parts))}
 
     def spare_nodes(self) -> Iterator[Object]:
         """Yield MaxNodes nodes that have MaxProcs processors in all, the larger ones first."""

@@ -13,14 +13,16 @@ from kactors.bench.traces.readers.formats import Formats, Match
 from kactors.bench.traces.readers.layouts import normal_name
 from kactors.bench.traces.readers.refusals import unknown_table
 from kactors.bench.traces.readers.sacct_lines import SacctLines
+from kactors.bench.traces.readers.totals import Totals
 
 _DELIMITERS: Final = (",", ";", "\t", "|", " ")
 #: The layout is looked for in this many lines that are no comments, and this many in all.
 _HEADER_LINES: Final = 50
 _HEAD_LINES: Final = 2000
 _COMMENT: Final = re.compile(r"#+\s|\s*;(?!\S.*;)")
-_SPREADSHEET_ERROR: Final = re.compile(r"#(N/A|[A-Z/0]+[!?])", re.IGNORECASE)
-_TOTALS: Final = frozenset({"total", "totals", "grand total", "sum"})
+#: The start of a comment below the header; errors of spreadsheets, such as #N/A, are cells.
+_MARKED: Final = re.compile(r"\s*(```|#(?!(N/A|[A-Z/0]+[!?])(\W|$)))", re.IGNORECASE)
+_OPEN_QUOTATION: Final = "a quotation mark is not closed"
 #: The line below the header of a table whose columns have fixed widths.
 _RULE: Final = re.compile(r"-+( +-+)+\s*")
 
@@ -59,9 +61,11 @@ class Table:
         self._has_semicolon_comments = self.layout.family == "swf"
         for line, above in enumerate(self.head[: self._start], 1):
             if above.strip("\n\t ,;") and not (above.startswith("sep=") or self._is_remark(above)):
+                notes.rows.read += 1
                 notes.skip("above-header", "a line above the header was ignored", line)
         self.decimal_comma = self._delimiter == ";"
-        self.day_first = cells.day_comes_first(" ".join(self.head[self._start :]))
+        rows = (text for text in self.head[self._start :] if not _MARKED.match(text))
+        self.day_first = cells.day_comes_first(" ".join(rows))
 
     def spelling(self, name: str) -> str:
         """Return the name of a column as the header has it."""
@@ -84,6 +88,7 @@ class Table:
         self._spellings: dict[str, str] = {}
         # A comment may mention some columns, but some programs also write the header as one.
         numbered = [pair for pair in enumerate(self.head) if not _COMMENT.match(pair[1])]
+        numbered.sort(key=lambda pair: pair[1].startswith("#"))
         comments = [pair for pair in enumerate(self.head) if _COMMENT.match(pair[1])]
         numbered += comments[:_HEADER_LINES]
         for index, text in numbered:
@@ -100,6 +105,13 @@ class Table:
                     headers.append((delimiter, match, row))
             if headers:
                 delimiter, match, row = max(headers, key=lambda header: _known(header[1]))
+                # People add titles of their own to a published file, whose format they then name.
+                for below, line in enumerate(
+                    self.head if formats.family and not match[1].family else ()
+                ):
+                    named = formats.without_header(_split(line, delimiter), delimiter, file)
+                    if named and named[1].family == formats.family:
+                        return self._first_row(below, len(named[0]), delimiter), delimiter, named
                 self._header = [normal_name(cell) for cell in row]
                 self._spellings = dict(zip(match[0], map(str.strip, row), strict=True))
                 return index, delimiter, match
@@ -114,12 +126,29 @@ class Table:
         """Return the index of the first row, which need not be the one that was recognized."""
         for index, text in enumerate(self.head[:recognized]):
             row = _split(text, delimiter)
-            if len(row) >= width and sum(map(bool, row)) > 2 and not _COMMENT.match(text):
+            is_data = any(cell[:1].isdigit() for cell in row) and not _MARKED.match(text)
+            if (
+                len(row) >= width
+                and sum(map(bool, row)) > 2
+                and is_data
+                and not _COMMENT.match(text)
+            ):
                 return index
         return recognized
 
     def _is_remark(self, text: str) -> bool:
         return self._has_semicolon_comments and text.lstrip().startswith(";")
+
+    def _skips_comment(self, text: str) -> bool:
+        """Count a comment and return True. It must not be split, as it may say anything."""
+        if not _MARKED.match(text) or (self._header and self.line == self._start + 1):
+            return False
+        is_first = self.layout.family == "sacct" and self.names[0] == "job_name"
+        if is_first and re.search(r"\||\d:\d\d", text):
+            return False  # sacct cannot quote the name of a job
+        self._notes.rows.read += 1
+        self._notes.skip("comment", "a comment was ignored", self.line)
+        return True
 
     def _cells_of_sacct(self) -> Iterator[list[str]]:
         lines = SacctLines(self.names, {*self.layout.used()})
@@ -128,7 +157,7 @@ class Table:
             if "\n" in record.strip():
                 text = "a text of a job continues in the next line"
                 self._notes.assume("continued-line", text, self.line)
-            yield lines.cells(record)
+            yield [] if self._skips_comment(record) else lines.cells(record)
             self.line += record.count("\n")
 
     def _cells(self) -> Iterator[list[str]]:
@@ -138,26 +167,40 @@ class Table:
             starts = [dashes.start() for dashes in re.finditer("-+", below)]
             if len(starts) == len(self.names):
                 for text in lines:
-                    yield [] if _RULE.fullmatch(text) else _cut(text, starts)
+                    is_row = not (_RULE.fullmatch(text) or self._skips_comment(text))
+                    yield _cut(text, starts) if is_row else []
                     self.line += 1
                 return
-        if self._delimiter == " " or self._has_semicolon_comments:
-            lines = (
-                "" if self._is_remark(text) else _spaced(text, self._delimiter) for text in lines
-            )
-        reader = csv.reader(lines, delimiter=self._delimiter, skipinitialspace=True)
+        record: list[str] = []
+
+        def without_comments() -> Iterator[str]:
+            for text in lines:
+                is_row = record or not (self._is_remark(text) or self._skips_comment(text))
+                record.append(_spaced(text, self._delimiter) if is_row else "")
+                yield record[-1]
+
         try:
-            for row in reader:
-                if reader.line_num + self._start > self.line and len(row) < len(self.names):
-                    raise ValueError("a quotation mark is not closed")
+            for row in _reader(without_comments(), self._delimiter):
+                if len(record) > 1:
+                    self._check_quotation(record, row)
                 yield row
-                self.line = self._start + reader.line_num + 1
+                self.line += len(record)
+                record.clear()
         except csv.Error as problem:
-            raise ValueError(str(problem)) from None
+            raise ValueError(_OPEN_QUOTATION if len(record) > 1 else str(problem)) from None
+
+    def _check_quotation(self, record: Sequence[str], row: Sequence[str]) -> None:
+        """Keep a stray quotation mark from swallowing the rows after it in silence."""
+        next(_reader(record, self._delimiter, strict=True))
+        if len(row) < len(self.names):
+            raise ValueError(_OPEN_QUOTATION)
+        if any(text.count(self._delimiter) >= len(self.names) - 1 for text in record[1:]):
+            text = "a cell in quotation marks includes further lines, which look like rows"
+            self._notes.assume("continued-line", text, self.line)
 
     def __iter__(self) -> Iterator[Row]:
         """Yield the rows that hold data; raises `ValueError` for one that is malformed."""
-        names, notes = self.names, self._notes
+        names, notes, totals = self.names, self._notes, Totals(self.names, self.layout)
         is_raw = (
             self.layout.family == "sacct"
             and self._delimiter == "|"
@@ -167,11 +210,12 @@ class Table:
             texts = [text.strip() for text in row]
             if not any(texts) or self._is_header(texts):
                 continue
-            # The name of a job may look like a comment, or like a row of totals.
-            first = "" if is_raw and names[0] == "job_name" and any(texts[1:]) else texts[0]
-            if first.startswith(("#", "```")) and not _SPREADSHEET_ERROR.fullmatch(first):
-                notes.skip("comment", "a comment was ignored", self.line)
-            elif first.lower() in _TOTALS:
+            # A spreadsheet puts a comment that contains the delimiter in quotation marks.
+            if not any(texts[1:]) and self._skips_comment(texts[0]):
+                continue
+            notes.rows.read += 1
+            named = dict(zip(names, texts, strict=False))
+            if totals.are_in(named):
                 notes.skip("totals", "a row of totals was ignored", self.line)
             elif any(texts[len(names) :]):
                 remedy = "put values that contain the delimiter in quotation marks"
@@ -184,7 +228,7 @@ class Table:
                 if any(names[len(texts) :]):
                     note = "a row is shorter than the header; its last cells count as empty"
                     notes.assume("short-row", note, self.line)
-                yield dict(zip(names, texts, strict=False))
+                yield named
 
     def _is_header(self, texts: Sequence[str]) -> bool:
         """Return whether a row is the header, which joined files have several times."""
@@ -207,10 +251,13 @@ def _spaced(text: str, delimiter: str) -> str:
     return text.replace("\t", " ").strip(" \n") + "\n" if delimiter == " " else text
 
 
+def _reader(lines: Iterable[str], delimiter: str, *, strict: bool = False) -> Iterator[list[str]]:
+    return csv.reader(lines, delimiter=delimiter, skipinitialspace=True, strict=strict)
+
+
 def _split(text: str, delimiter: str) -> list[str]:
     try:
-        reader = csv.reader([_spaced(text, delimiter)], delimiter=delimiter, skipinitialspace=True)
-        return next(reader, [])
+        return next(_reader([_spaced(text, delimiter)], delimiter), [])
     except csv.Error:
         return []
 

@@ -303,6 +303,7 @@ class Comparison:
                 "nodes": trace.nodes,
                 "resources": trace.resources,
                 "notes": trace.notes,
+                "rows": trace.rows and attrs.asdict(trace.rows),
                 "shares_gpus": trace.shares_gpus,
                 "inflation": self.inflation and str(self.inflation),
                 "until_s": trace.until_ns and trace.until_ns / SECOND,

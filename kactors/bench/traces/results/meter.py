@@ -10,7 +10,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated
-from kactors.bench.clock import cpu_ns
+from kactors.bench.clock import thread_cpu_ns
 from kactors.bench.notices import invalid_placement
 from kactors.bench.traces.events import SECOND, Trace
 from kactors.bench.traces.gpu_sharing import GPU_MILLI, WHOLE
@@ -343,7 +343,7 @@ class Meter:
         return node
 
     def _fragmentation(self) -> list[float]:
-        began_ns = cpu_ns()
+        began_ns = thread_cpu_ns()
         free = [node.free for node in self._nodes.values()]
         gpus = None
         if self._gpu_column is not None:
@@ -356,7 +356,7 @@ class Meter:
             return np.array([node.is_closed(number, needs) for node in self._nodes.values()], bool)
 
         shares = fragmentation(free, self._sizes, len(self._resources), gpus, closed_nodes)
-        self.overhead_ns += cpu_ns() - began_ns
+        self.overhead_ns += thread_cpu_ns() - began_ns
         return shares
 
     def result(self) -> dict[str, Any]:

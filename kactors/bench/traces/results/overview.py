@@ -7,7 +7,7 @@ import attrs
 
 from kactors.bench.notices import doubt
 from kactors.bench.traces.cells import GIB, is_in_bytes
-from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, Trace
+from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, RowCount, Trace
 from kactors.bench.traces.results.oversized_gangs import OversizedGangs
 from kactors.evidence.notice import Notice
 from kactors.plain_text import counted
@@ -37,6 +37,7 @@ class Overview:
         later_changes: the number of times that a node is added, resized or removed afterwards.
         has_recorded_waits: whether the trace says how long any pod has waited.
         inflated: whether inflation replaces the times, so that the text leaves them out.
+        rows: what became of the rows of the files; None for a generated workload.
         warnings: what is known to go wrong under every policy.
     """
 
@@ -54,12 +55,13 @@ class Overview:
     has_recorded_waits: bool = False
     inflated: bool = False
     warnings: tuple[Notice, ...] = ()
+    rows: RowCount | None = None
 
     def as_json(self) -> dict[str, Any]:
         """Return the overview as plain data."""
         formats = [{"file": file, "format": title} for file, title in self.formats]
-        facts = attrs.filters.exclude("later_changes", "has_recorded_waits", "inflated", "warnings")
-        return {**attrs.asdict(self, filter=facts), "formats": formats}
+        others = ("later_changes", "has_recorded_waits", "inflated", "warnings", "rows")
+        return {**attrs.asdict(self, filter=attrs.filters.exclude(*others)), "formats": formats}
 
     def __str__(self) -> str:
         files: dict[str, list[str]] = {}
@@ -69,6 +71,8 @@ class Overview:
             f"Read {names[0] if len(names) == 1 else f'{len(names):,} files'} as {title}."
             for title, names in files.items()
         ]
+        if self.rows:
+            lines.append(str(self.rows))
         when = f"over {_span(self.span_s)}" if self.span_s else "at once"
         jobs = f"{counted(self.jobs, 'job')} with {counted(self.pods, 'pod')}"
         nodes = counted(self.nodes, "node")
@@ -236,6 +240,7 @@ def overview(trace: Trace, *, inflated: bool = False) -> Overview:
     )
     return Overview(
         formats=trace.formats,
+        rows=trace.rows,
         jobs=sums.jobs,
         pods=sums.pods,
         nodes=sums.most_nodes,

@@ -9,7 +9,7 @@ from kactors.api.meta import key_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import host_ports
 from kactors.api.times import format_time
-from kactors.bench.clock import cpu_ns
+from kactors.bench.clock import cpu_ns, thread_cpu_ns
 from kactors.bench.notices import still_waiting
 from kactors.bench.progress import Progress, silent
 from kactors.bench.traces.events import SECOND, Trace
@@ -129,14 +129,14 @@ class Replay:
                     self._has_new_room = False
                     self._begin_pass(now_ns)
                 released = released or self._backlog.release_next()
-            began_ns = cpu_ns()
+            began_ns = thread_cpu_ns()
             attempt = core.schedule_one(now_ns)
             if attempt is None:
                 if not released and not self._gang_failures:
                     break
                 released, self._gang_failures = "", {}
                 continue
-            attempts.add((cpu_ns() - began_ns) / SECOND)
+            attempts.add((thread_cpu_ns() - began_ns) / SECOND)
             if not attempts.count % _TURN:
                 self._progress(self.meter.arrived)
             if attempt.pod.uid == released:
@@ -290,12 +290,12 @@ class Replay:
         self.meter.notes.append(still_waiting(len(self._waiting), pod["metadata"]["name"], reason))
 
     def _measure_memory(self) -> None:
-        began_ns = cpu_ns()
+        began_ns = thread_cpu_ns()
         self._measured_alive = max(self._measured_alive, self._player.alive)
         self._measured_arrived = max(self._measured_arrived, self.meter.arrived)
         size = _deep_size(self._core, self._backlog)
         self.meter.memory_bytes = max(self.meter.memory_bytes or 0, size)
-        self.meter.overhead_ns += cpu_ns() - began_ns
+        self.meter.overhead_ns += thread_cpu_ns() - began_ns
 
 
 def _deep_size(*roots: object) -> int:
