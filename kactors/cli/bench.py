@@ -12,6 +12,7 @@ from kactors.bench.command.options import (
     NODE_SIZE,
     NODES,
     PODS,
+    SHIFTS,
     TOLERANCE,
     UPSTREAM_FILTER,
     BenchDisplay,
@@ -42,6 +43,7 @@ _OF_TRACES: Final = (
     "columns",
     "policies",
     "ties",
+    "shifts",
     "share_gpus",
     "inflate",
     "node_size",
@@ -164,6 +166,12 @@ def bench() -> None:
     type=click.Choice(("random", "first")),
     help="Rule by which policies choose among equally good nodes.  [default: random, as "
     "kube-scheduler does]",
+)
+@click.option(
+    "--shifts",
+    type=click.IntRange(0, 20),
+    help="Number of further replays with slightly shifted arrivals that a difference between "
+    f"policies must survive to be called firm; 0 skips the ranking.  [default: {SHIFTS}]",
 )
 @click.option(
     "--share-gpus",
@@ -398,7 +406,7 @@ def _check_combination(options: BenchOptions, *, replays: bool) -> None:
         ),
         (
             options.inflate is not None,
-            ("speedup", "until"),
+            ("speedup", "until", "shifts"),
             "cannot be combined with --inflate, which sets the times",
         ),
         (

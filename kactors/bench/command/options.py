@@ -28,6 +28,8 @@ UPSTREAM_FILTER: Final = "performance"
 NODE_SIZE: Final = "cpu=64,memory=256Gi,gpu=8"
 GENERATED_NODES: Final = 100
 GENERATED_PODS: Final = 10_000
+#: A difference that is pure chance survives so many shifts once in 32 times.
+SHIFTS: Final = 5
 
 
 class BenchDisplay(Display, ABC):
@@ -61,6 +63,7 @@ class BenchOptions:
     columns: tuple[str, ...]
     policies: tuple[str, ...]
     ties: str | None
+    shifts: int | None
     share_gpus: bool
     inflate: str | None
     node_size: str | None

@@ -5,13 +5,14 @@ import io
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
-from itertools import chain
+from itertools import chain, groupby
+from math import comb
 from statistics import fmean, stdev
 from typing import Final, NamedTuple
 
 from kactors.bench.traces.cells import is_in_bytes
 from kactors.bench.traces.events import SECOND
-from kactors.bench.traces.results.comparing import EXECUTABLE_COST, Comparison, Result
+from kactors.bench.traces.results.comparing import COMPARED, EXECUTABLE_COST, Comparison, Result
 from kactors.bench.traces.results.job_figures import OTHER_CAUSES
 from kactors.bench.traces.results.meter import PodRecord
 from kactors.bench.traces.results.summaries import PERCENTILES
@@ -262,9 +263,29 @@ def _on_queues(comparison: Comparison) -> Iterator[str]:
         yield f"Waiting pods were tried {rule}: {', '.join(users)}."
 
 
+def _on_ranking(comparison: Comparison) -> Iterator[str]:
+    if (ranking := comparison.ranking) is None:
+        return
+    yield (
+        f"A difference is firm if it survives {counted(ranking.shifts, 'further replay')} with "
+        f"arrivals shifted by up to {figure_text(ranking.shift_s, 's')}, and a tie otherwise:"
+    )
+    for figure, pairs in groupby(ranking.pairs, lambda pair: pair.figure):
+        texts = []
+        for pair in pairs:
+            first, second = sorted(pair.names, key=lambda name: name != pair.leader)
+            if pair.verdict == "firm":
+                texts.append(f"{first} is firmly better than {second}")
+            elif pair.verdict == "open":
+                texts.append(f"{first} and {second} are not fully compared")
+        rest = "; the rest are ties" * (len(texts) < comb(len(comparison.outcomes), 2))
+        yield f"  {COMPARED[figure][0]}: {'; '.join(texts) + rest if texts else 'a tie'}"
+
+
 def remarks(comparison: Comparison) -> Iterator[str]:
     """Yield what a table leaves out: its conditions, further priorities, and comparisons."""
     results = [outcome.results[0] for outcome in comparison.outcomes]
+    yield from _on_ranking(comparison)
     if results:
         yield from _on_window(comparison, results)
     if (rounds := max((len(it.rounds) for it in comparison.outcomes), default=0)) > 1:

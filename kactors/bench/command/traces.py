@@ -12,7 +12,13 @@ from typing import TYPE_CHECKING, Final
 import attrs
 
 from kactors.bench.command.external import dump_of, external_schedulers, require_distinct
-from kactors.bench.command.options import GENERATED_NODES, GENERATED_PODS, NODE_SIZE, BenchOptions
+from kactors.bench.command.options import (
+    GENERATED_NODES,
+    GENERATED_PODS,
+    NODE_SIZE,
+    SHIFTS,
+    BenchOptions,
+)
 from kactors.bench.command.session import Session
 from kactors.bench.errors import BenchError
 from kactors.bench.notices import assumption, named, omission, regression
@@ -56,13 +62,17 @@ def compare_on_trace(options: BenchOptions) -> Judgement:
         pods = PodTable(comparison.original.resources)
         if options.pods_csv_file is not None:
             comparison.on_pod = pods.add
-        total = comparison.trace.pods * len(contenders) * options.rounds
+        shifts = SHIFTS if options.shifts is None else options.shifts
+        if len(contenders) == 1 or inflation:
+            shifts = 0
+        total = comparison.trace.pods * len(contenders) * (options.rounds + shifts)
         with session.measuring(), options.display.counting("replaying pods", total) as reach:
             comparison.run(
                 contenders,
                 options.rounds,
                 lambda name, count: reach(count, name),
                 lambda: _write_files(comparison, session, is_final=False),
+                shifts=shifts,
             )
     with interrupts():  # a first Ctrl-C would now only lose the result
         kept = len(comparison.outcomes[0].results) if comparison.outcomes else 0
@@ -96,6 +106,8 @@ def _prepare(
     if trace.is_batch and options.nodes and options.node_size is None:
         text = f"the nodes are assumed to have {NODE_SIZE}: give theirs with --node-size"
         warnings.append(assumption("node-size", text))
+    if options.shifts and len(contenders) == 1:
+        warnings.append(omission("shifts", "--shifts has no effect with only one policy"))
     if options.baseline is not None:
         comparison.baseline = read_baseline(options.baseline, comparison, warnings.append)
     for contender in contenders:

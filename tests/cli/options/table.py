@@ -347,7 +347,7 @@ PROTOCOLS = (
 _OF_TRACES = (
     "--format=swf --column=cpu=a --policy=default --ties=first --share-gpus --inflate=gpu=9% "
     "--kubernetes=1.33 --node-size=cpu=1 --speedup=2 --until=1s --priority=a=1 --csv=out "
-    "--pods-csv=out"
+    "--pods-csv=out --shifts=1"
 )
 _OF_KUBECONFIG = "--yes --pid=1 --remove-leftovers"
 _OF_EXECUTABLES = "--scheduler-name=mine --scheduler-manifests=needs.yaml"
@@ -449,6 +449,7 @@ BENCH = (
         ),
         Changes("--kubernetes=1.33", on=_UNBALANCED),
         Changes("--format=format.yaml"),
+        ShownBy("--shifts", "tests/cli/test_bench_ranking.py::test_shifts_change_no_figure"),
         Changes("--baseline=$REPLAYED"),
         ShownBy(_GATE, f"{_TRACE_TESTS}::test_longer_waits_fail_only_with_the_option"),
         Refused("--generate=rate=1/s", on="--trace=pods.csv"),

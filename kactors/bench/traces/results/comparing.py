@@ -5,6 +5,7 @@ import json
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import combinations
 from pathlib import Path
 from statistics import fmean, stdev
 from typing import Any, Final, Protocol
@@ -20,6 +21,8 @@ from kactors.bench.traces.inflation import Inflation
 from kactors.bench.traces.results.causes import POD_LIMIT
 from kactors.bench.traces.results.meter import Meter, PodRecord
 from kactors.bench.traces.results.overview import Overview, overview
+from kactors.bench.traces.results.ranking import RANKED, Pair, Ranking
+from kactors.bench.traces.shifting import shift_limit_ns, shifted
 from kactors.evidence.notice import Notice
 
 #: The result of one replay; see `Meter.result`.
@@ -142,6 +145,14 @@ def _without_pods(rounds: Sequence[Mapping[str, float]]) -> list[str]:
     return [name for name, count in _NEEDS.items() if any(it.get(count) == 0 for it in rounds)]
 
 
+def _after(progress: Progress, before: int, pods: int) -> None:
+    progress(before + pods)
+
+
+def _ranked(figures: Mapping[str, float]) -> dict[str, float]:
+    return {name: figures[name] for name in RANKED if name not in _without_pods([figures])}
+
+
 def _spread(values: Sequence[float]) -> dict[str, float | None]:
     """Return the mean, the sample's standard deviation (None for one value) and the extremes."""
     deviation = stdev(values) if len(values) > 1 else None
@@ -175,6 +186,7 @@ class Comparison:
         inflation: the demand to which the trace is inflated, anew with the seed of each round.
         on_pod: called for each pod of each replay, with the scheduler's name and the seed.
         original: the workload before any inflation.
+        ranking: which differences are firm; None if that was not checked.
     """
 
     trace: Trace
@@ -185,6 +197,7 @@ class Comparison:
     inflation: Inflation | None = attrs.field(default=None, kw_only=True)
     on_pod: Callable[[str, int, PodRecord], None] | None = attrs.field(default=None, kw_only=True)
     original: Trace = attrs.field(init=False)
+    ranking: Ranking | None = attrs.field(init=False, default=None)
     _problems: list[Notice] = attrs.field(init=False, factory=list)
     _overview: Overview | None = attrs.field(init=False, default=None)
 
@@ -207,12 +220,17 @@ class Comparison:
         rounds: int = 1,
         progress: Callable[[str, int], None] = lambda _name, _pods: None,
         after_each: Callable[[], None] = lambda: None,
+        *,
+        shifts: int = 0,
     ) -> None:
         """Replay the trace with each scheduler; the results are kept if this is interrupted.
 
         Args:
             progress: called with the current scheduler's name, and the pods of all replays so far.
             after_each: called after each replay.
+            shifts: the number of further replays, with shifted arrivals, that a difference must
+                survive to be firm in the `ranking`. They change no figure. An inflated workload
+                has no ranking, because each of its rounds has another order already.
         """
         self.overview()
         self.complete = False
@@ -231,13 +249,53 @@ class Comparison:
             if shared := min((len(outcome.rounds) for _, outcome in pairs), default=0):
                 for _, outcome in pairs:
                     del outcome.results[shared:]
+        if shifts and len(pairs) > 1 and not self.inflation:
+            self._rank(contenders, [outcome for _, outcome in pairs], shifts, progress)
         self.complete = True
+
+    def _rank(
+        self,
+        contenders: Sequence[Contender],
+        outcomes: Sequence[Outcome],
+        shifts: int,
+        progress: Callable[[str, int], None],
+    ) -> None:
+        rounds = {outcome.name: [*map(_ranked, outcome.rounds)] for outcome in outcomes}
+        count = len(outcomes[0].results)
+        twos = [*combinations(rounds, 2)]
+        pairs = [Pair(figure, names, count + shifts) for figure in RANKED for names in twos]
+        for pair in pairs:
+            for number in range(count):
+                pair.add({name: rounds[name][number] for name in pair.names})
+        limit_ns = shift_limit_ns(self.trace, self.overview().jobs)
+        self.ranking = Ranking(shifts, limit_ns / SECOND, pairs)
+        for number in range(count, count + shifts):
+            # A tie stays a tie, so its schedulers need no further replay.
+            pairs, figures = [pair for pair in pairs if pair.verdict == "open"], {}
+            trace = shifted(self.trace, limit_ns, self.seed + number)
+            for column, contender in enumerate(contenders, number * len(contenders)):
+                if any(contender.name in pair.names for pair in pairs):
+                    reach = partial(_after, partial(progress, contender.name), column * trace.pods)
+                    figures[contender.name] = self._shifted_figures(contender, trace, number, reach)
+            for pair in pairs:
+                pair.add(figures)
+
+    def _shifted_figures(
+        self, contender: Contender, trace: Trace, number: int, progress: Progress
+    ) -> dict[str, float]:
+        replay = contender.replay(trace, self.seed + number, progress)
+        replay.run()
+        self._problems += [
+            named(contender.name, problem.reworded(f"with shifted arrivals, {problem}"))
+            for problem in replay.meter.problems
+        ]
+        return _ranked(Outcome(contender.name, [replay.meter.result()]).rounds[0])
 
     def _replay(
         self, contender: Contender, outcome: Outcome, trace: Trace, seed: int, progress: Progress
     ) -> None:
         before = self.trace.pods * sum(len(it.results) for it in self.outcomes)
-        replay = contender.replay(trace, seed, lambda pods: progress(before + pods))
+        replay = contender.replay(trace, seed, partial(_after, progress, before))
         if self.on_pod is not None:
             replay.meter.on_pod = partial(self.on_pod, outcome.name, seed)
         try:
@@ -312,6 +370,7 @@ class Comparison:
             },
             "seed": self.seed,
             "complete": self.complete,
+            "ranking": self.ranking and self.ranking.as_json(),
             "policies": [
                 {
                     "name": outcome.name,
