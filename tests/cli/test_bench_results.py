@@ -13,7 +13,7 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from kactors.bench.command.line_chart import Axis, time_axis
-from kactors.bench.traces.events import PodArrival
+from kactors.bench.traces.events import PodArrival, make_pod
 from kactors.bench.traces.results.job_figures import JobFigures
 from tests.cli.test_bench import run
 from tests.seeds import usually
@@ -224,7 +224,8 @@ def test_the_main_cause_agrees_with_the_node_at_the_end_of_the_wait(rows, cause)
 
 def test_a_job_whose_other_pods_an_interrupt_has_kept_from_arriving_is_not_finished():
     jobs = JobFigures()
-    jobs.pod_left(PodArrival(0, {}, job="j", job_size=2), {}, 0, start_ns=0, end_ns=5)
+    arrival = PodArrival(0, make_pod("a", {}), job="j", job_size=2)
+    jobs.pod_left(arrival, {}, 0, start_ns=0, end_ns=5, requests={"cpu": 1000})
 
     jobs.finish()
 

@@ -54,7 +54,8 @@ def test_policies_are_compared_in_all_formats():
     page = Path("r.html").read_text()
     assert "+&lt;b&gt;" in page
     assert "+<b>" not in page
-    assert page.count('class="line c2"') == 3 + 2 * 2 + 3  # counts, requested resources, legends
+    # The counts, the requested resources, the classes of jobs, and the legends.
+    assert page.count('class="line c2"') == 3 + 2 * 2 + 2 + 4
 
 
 def test_a_generated_workload_runs_on_the_nodes_of_a_file():

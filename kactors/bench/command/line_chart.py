@@ -1,7 +1,7 @@
-"""Line charts with round ticks, whose lines differ in dashes and marks as well as in colour."""
+"""Charts with round ticks, whose lines differ in dashes and marks as well as in colour."""
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from html import escape
 from math import ceil, floor, log10
 from typing import Final, NamedTuple
@@ -24,6 +24,8 @@ _STEPS_MAX: Final = 7
 #: Errors of rounding must not add or drop a tick.
 _SLACK: Final = 1e-9
 _LEFT, _TOP, _RIGHT, _BOTTOM = 64, 28, 20, 42
+#: The width and the most characters of the labels of bars, and the height of a bar.
+_LABELS, _LABEL_MAX, _BAR = 220, 30, 13
 _TIME_UNITS: Final = ((86400, "days"), (3600, "hours"), (60, "minutes"), (1, "s"), (1e-3, "ms"))
 
 CHART_STYLE: Final = (
@@ -123,6 +125,28 @@ def line_chart(lines: Sequence[Line], x: Axis, y: Axis, width: int = 520, height
     parts.append(tag("svg", strokes, title="", x=_LEFT, y=_TOP - above, **box))
     whole = f"0 0 {width} {height}"
     return tag("svg", "".join(parts), class_="chart", width=width, viewBox=whole)
+
+
+def bar_chart(rows: Mapping[str, Sequence[float | None]], x: Axis, width: int = 680) -> str:
+    """Return a chart with a bar for each value, in the look of the line with the same number."""
+    x, wide = x.rounded(), width - _LABELS - _RIGHT
+    parts, top = [], 6
+    for label, values in rows.items():
+        name = label if len(label) <= _LABEL_MAX else f"{label[: _LABEL_MAX - 1]}…"
+        parts.append(_text(name, _LABELS - 10, top + _BAR * len(values) / 2 + 4, "end"))
+        for number, value in enumerate(values):
+            level = top + _BAR * (number + 0.5)
+            if value is not None:
+                end = (_LABELS + wide * x.share(value), level)
+                parts.append(_stroke(number, [(_LABELS, level), end], [end]))
+        top += _BAR * len(values) + 10
+    grid = [path(f"M{_LABELS} 0v{top}h{wide}", "axes")]
+    for value, text in x.ticks():
+        left = _LABELS + wide * x.share(value)
+        grid[:0] = [path(f"M{left:.1f} 0v{top + 4}", "grid"), _text(text, left, top + 18, "middle")]
+    parts.append(_text(x.label, _LABELS + wide / 2, top + _BOTTOM - 7, "middle"))
+    whole = f"0 0 {width} {top + _BOTTOM}"
+    return tag("svg", "".join(grid + parts), class_="chart", width=width, viewBox=whole)
 
 
 def _strokes(lines: Sequence[Line], x: Axis, y: Axis, wide: int, tall: int) -> Iterator[str]:

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from kactors.bench.traces.cells import is_in_bytes
 from kactors.bench.traces.events import SECOND
 from kactors.bench.traces.results.comparing import COMPARED, EXECUTABLE_COST, Comparison, Result
+from kactors.bench.traces.results.job_classes import STARVING_FACTOR
 from kactors.bench.traces.results.job_figures import OTHER_CAUSES
 from kactors.bench.traces.results.meter import PodRecord
 from kactors.bench.traces.results.summaries import PERCENTILES
@@ -22,6 +23,8 @@ from kactors.plain_text import counted
 _PRIORITIES_SHOWN: Final = 8
 #: The same for the largest causes of waiting.
 _CAUSES_SHOWN: Final = 6
+#: The same for the largest teams, and priorities, among the classes of jobs.
+_CLASSES_SHOWN: Final = 8
 #: A replay that lasts this many times as long as its arrivals mostly shows a cluster that empties.
 _TAIL_FACTOR: Final = 20
 #: The field of a pod that becomes one column for each resource.
@@ -64,6 +67,7 @@ def _of_jobs(jobs: Result, causes: Sequence[str], *, brief: bool) -> _Figures:
         yield Figure("jobs", name.replace("_", " ")), jobs[name]
     for label, key, unit in (
         ("wait", "waiting_s", "s"),
+        ("completion time", "completion_s", "s"),
         ("bounded slowdown", "bounded_slowdown", ""),
     ):
         for name in statistics:
@@ -82,6 +86,37 @@ def _of_jobs(jobs: Result, causes: Sequence[str], *, brief: bool) -> _Figures:
         yield Figure("jobs waited for", name, "share"), share
 
 
+def shown_classes(comparison: Comparison) -> list[str]:
+    """Return the names of the classes of jobs that tables show: the largest, and the starving."""
+    jobs = [result["jobs"] for outcome in comparison.outcomes for result in outcome.results]
+    starving = {it["name"] for figures in jobs for it in figures["classes"] if it["starves"]}
+    fullest: Result = max(jobs, key=lambda figures: figures["arrived"], default={"classes": []})
+    names: list[str] = []
+    for kind, members in groupby(fullest["classes"], lambda it: it["by"]):
+        sizes = Counter({it["name"]: it["arrived"] for it in members})
+        largest = dict(sizes.most_common(None if kind == "size" else _CLASSES_SHOWN))
+        names += [
+            name for name in sizes if len(sizes) > 1 and (name in largest or name in starving)
+        ]
+    return names
+
+
+def _of_classes(jobs: Result, shown: Sequence[str] | None) -> _Figures:
+    """Yield the figures of some classes of jobs, or of all."""
+    classes = {it["name"]: it for it in jobs["classes"]}
+    for label, key, unit in (
+        ("jobs", "arrived", ""),
+        ("jobs never started", "never_started", ""),
+        ("mean wait", "waiting_s", "s"),
+        ("mean completion time", "completion_s", "s"),
+        ("mean bounded slowdown", "bounded_slowdown", ""),
+    ):
+        for name in classes if shown is None else shown:
+            value = classes.get(name, {}).get(key)
+            mean = _statistic(value, "mean") if isinstance(value, dict) else value
+            yield Figure(f"{label} by class", name, unit), mean
+
+
 def _causes(comparison: Comparison, *, brief: bool) -> list[str]:
     """Return the causes of waiting in all replays, the largest first."""
     shares: Counter[str] = Counter()
@@ -92,7 +127,9 @@ def _causes(comparison: Comparison, *, brief: bool) -> list[str]:
     return names + [OTHER_CAUSES] * (len(names) < len(shares))
 
 
-def _of_workload(result: Result, causes: Sequence[str], *, brief: bool) -> _Figures:
+def _of_workload(
+    result: Result, causes: Sequence[str], classes: Sequence[str], *, brief: bool
+) -> _Figures:
     pods, workload = result["pods"], "workload"
     yield Figure(workload, "window", "s"), result["window_s"]
     yield Figure(workload, "pods arrived"), pods["arrived"]
@@ -107,6 +144,7 @@ def _of_workload(result: Result, causes: Sequence[str], *, brief: bool) -> _Figu
     yield Figure(workload, "pods finished per hour"), result["finished_per_hour"]
     yield Figure(workload, "nodes in use, mean"), result["nodes_used"]
     yield from _of_jobs(result["jobs"], causes, brief=brief)
+    yield from _of_classes(result["jobs"], classes if brief else None)
     section = "pods' waiting time" if brief else "waiting time"  # programs read the latter in CSV
     for statistic in _STATISTICS:
         yield Figure(section, statistic, "s"), _statistic(result["waiting_s"], statistic)
@@ -146,13 +184,13 @@ def _of_policy(result: Result, *, brief: bool) -> _Figures:
 def figure_table(comparison: Comparison, *, brief: bool) -> dict[Figure, list[list[float]]]:
     """Return each figure with the values of the rounds, for each policy."""
     table: dict[Figure, list[list[float]]] = {}
-    causes = _causes(comparison, brief=brief)
+    causes, classes = _causes(comparison, brief=brief), shown_classes(comparison)
     for column, outcome in enumerate(comparison.outcomes):
         for result in outcome.results:
             for figure, value in chain(
                 _of_inflation(result)
                 if comparison.inflation
-                else _of_workload(result, causes, brief=brief),
+                else _of_workload(result, causes, classes, brief=brief),
                 _of_executable(result)
                 if outcome.is_executable
                 else _of_policy(result, brief=brief),
@@ -160,6 +198,10 @@ def figure_table(comparison: Comparison, *, brief: bool) -> dict[Figure, list[li
                 cells = table.setdefault(figure, [[] for _ in comparison.outcomes])
                 if value is not None:
                     cells[column].append(value)
+    idle = [figure for figure in table if brief and figure.section == "jobs never started by class"]
+    if not any(any(cell) for figure in idle for cell in table[figure]):
+        for figure in idle:
+            del table[figure]
     return table
 
 
@@ -282,10 +324,29 @@ def _on_ranking(comparison: Comparison) -> Iterator[str]:
         yield f"  {COMPARED[figure][0]}: {'; '.join(texts) + rest if texts else 'a tie'}"
 
 
+def _on_classes(comparison: Comparison) -> Iterator[str]:
+    for outcome in comparison.outcomes:
+        starving = [it["name"] for it in outcome.results[0]["jobs"]["classes"] if it["starves"]]
+        if starving:
+            yield (
+                f"Under {outcome.name}, these jobs starve, as they wait at least {STARVING_FACTOR} "
+                f"times as long as the others: {', '.join(starving)}."
+            )
+    shown = shown_classes(comparison)
+    classes = [
+        it for outcome in comparison.outcomes for it in outcome.results[0]["jobs"]["classes"]
+    ]
+    kinds = {it["by"] for it in classes if it["name"] in shown}
+    if any(it["by"] in kinds and it["name"] not in shown for it in classes):
+        yield "Smaller teams or priorities are left out of the classes; --json and --csv have all."
+
+
 def remarks(comparison: Comparison) -> Iterator[str]:
     """Yield what a table leaves out: its conditions, further priorities, and comparisons."""
     results = [outcome.results[0] for outcome in comparison.outcomes]
     yield from _on_ranking(comparison)
+    if not comparison.inflation:
+        yield from _on_classes(comparison)
     if results:
         yield from _on_window(comparison, results)
     if (rounds := max((len(it.rounds) for it in comparison.outcomes), default=0)) > 1:

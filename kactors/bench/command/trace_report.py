@@ -13,6 +13,7 @@ from kactors.bench.command.line_chart import (
     Axis,
     Line,
     Point,
+    bar_chart,
     line_chart,
     line_key,
     time_axis,
@@ -62,7 +63,7 @@ def draw_trace_report(comparison: Comparison, judgement: Judgement) -> str:
         verdict_parts(workload_text(comparison), facts, judgement),
         title=escape(f"kactors bench scheduler: {trace.title}"),
         style=_STYLE,
-        clients=_unallocated(comparison) + tables,
+        clients=_unallocated(comparison) + _who_waits(comparison) + tables,
         rows="".join(_plots(comparison)) if comparison.outcomes else "",
         legend="",
     )
@@ -99,6 +100,19 @@ def _unallocated(comparison: Comparison) -> str:
     return _section(comparison, title, [line_chart(lines, x, y, 680, 380)])
 
 
+def _who_waits(comparison: Comparison) -> str:
+    """Return the plot of the mean wait of each class of jobs, if there are several."""
+    rows = {
+        figure.name: [fmean(cell) if cell else None for cell in cells]
+        for figure, cells in figure_table(comparison, brief=True).items()
+        if figure.section == "mean wait by class"
+    }
+    if not (longest := max((value or 0 for row in rows.values() for value in row), default=0)):
+        return ""
+    chart = bar_chart(rows, time_axis("mean wait of the jobs that started", longest))
+    return _section(comparison, "Who waits", [chart], has_rounds=False)
+
+
 def _plots(comparison: Comparison) -> Iterator[str]:
     def chart(y: Axis, *keys: str) -> str:
         lines = list(_lines(comparison, *keys))
@@ -120,9 +134,11 @@ def _name(resource: str) -> str:
     return "GPUs" if resource == GPU_MILLI else resource
 
 
-def _section(comparison: Comparison, title: str, charts: Iterable[str]) -> str:
+def _section(
+    comparison: Comparison, title: str, charts: Iterable[str], *, has_rounds: bool = True
+) -> str:
     legend = "".join(starmap(line_key, enumerate(column_names(comparison))))
-    if any(len(outcome.results) > 1 for outcome in comparison.outcomes):
+    if has_rounds and any(len(outcome.results) > 1 for outcome in comparison.outcomes):
         strong = "means" if comparison.inflation else "the first round"
         legend += tag("span", f"Strong lines are {strong}, faint ones all rounds.", class_="soft")
     return tag("section", heading(title) + tag("p", legend, class_="legend") + "".join(charts))

@@ -66,6 +66,7 @@ class PodArrival(NamedTuple):
         job_size: the number of pods that its job has in the trace.
         recorded_wait_ns: how long it waited in the recorded cluster, if the trace says so.
         own_node: whether it must not share a node with another such pod of its gang.
+        team: the group of users that has submitted it; if empty, its namespace stands for that.
     """
 
     at_ns: int
@@ -78,6 +79,7 @@ class PodArrival(NamedTuple):
     job_size: int = 1
     recorded_wait_ns: int | None = None
     own_node: bool = False
+    team: str = ""
 
 
 class NodeChange(NamedTuple):

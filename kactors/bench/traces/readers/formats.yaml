@@ -114,6 +114,7 @@ columns:
   arrival: submit_time:s
   duration: duration
   priority: job_type
+  team: organization
 priorities: {HP: 1, Spot: 0}
 require: [arrival]
 ---
@@ -138,6 +139,7 @@ columns:
   cpu: cpu_num:per-job
   gpu: gpu_num:per-job
   memory: mem_per_pod_GB:GiB
+  team: user
 ignore: [shared_mem_per_pod]
 require: [arrival, scheduled]
 ---
@@ -154,6 +156,7 @@ columns:
   workers: node_num
   cpu: cpu_num:per-job
   gpu: gpu_num:per-job
+  team: vc
 require: [arrival, duration]
 ---
 # Source: github.com/SymbioticLab/Tiresias, simulator/60_job.csv. A job may span several nodes.
@@ -175,6 +178,7 @@ columns:
   duration: run_time:ns
   gpu: gpus
   gang: gang
+  team: vc
 require: [arrival]
 ---
 title: Philly, machines
@@ -207,6 +211,7 @@ columns:
   duration: run_time
   cpu: allocated_processors,requested_processors:per-job
   memory: requested_memory:KiB:per-cpu
+  team: group_id
 missing: {"*": -1, allocated_processors: 0, requested_processors: 0}
 require: [arrival, duration, cpu]
 ---
@@ -230,6 +235,7 @@ columns:
   cpu: total_cpus:per-job
   memory: total_memory:bytes:per-job
   gpu: total_gpus:per-job
+  team: account,user
 ignore: ["max*", "min*", "ave*", "tres*", "*cpu", "*cpuraw", "*cpufreq*", "cputime*", ntasks, priority]
 missing: [Unknown]
 require: [arrival]
@@ -257,6 +263,7 @@ columns:
   priority: priority
   cpu: cpu_request:64cores
   memory: memory_request:256GiB
+  team: user
 ignore: [different_machines_restriction]
 require: [cpu, memory]
 ---

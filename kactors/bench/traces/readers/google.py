@@ -59,7 +59,8 @@ class _Histories(Converter, ABC):
         if time_us < 0 or not all(map(row.get, self.KEY)):
             raise ValueError(f"an event needs a time and {' and '.join(self.KEY)}")
         for name in filter(row.get, self.VALUES):
-            number_in(row, name)  # fails now, with a line
+            if name != "user":
+                number_in(row, name)  # fails now, with a line
         if time_us < _AFTER_THE_END_US:
             key = "-".join(_identifier(row, name) for name in self.KEY)
             values = [row.get(name, "") for name in self.VALUES]
@@ -122,7 +123,7 @@ class Tasks2011(_Histories):
 
     KEY = ("job_id", "task_index")
     TYPE = "event_type"
-    VALUES = ("priority", "cpu_request", "memory_request")
+    VALUES: ClassVar[tuple[str, ...]] = ("priority", "cpu_request", "memory_request", "user")
     TYPES: ClassVar[tuple[str, ...]] = ("SUBMIT", "SCHEDULE", *_ENDS, *_UPDATES)
 
     def of_history(self, key: str, events: Sequence[_Event]) -> Iterator[Row]:

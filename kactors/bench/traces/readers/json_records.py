@@ -94,6 +94,7 @@ def _of_philly_job(job: dict[str, Any], notes: Notes) -> Iterator[Row]:
             "start_time": times[0][0],
             "run_time": "" if still_runs else str(sum(max(length, 0) for length in lengths)),
             "gpus": str(gpus),
+            "vc": _text(job.get("vc")),
             "gang": name if len(servers) > 1 else "",
             ROWS: "0" if number else "1",
         }

@@ -21,6 +21,7 @@ _NAMES: Final = {
     "name": "pod pod_name job job_name id job_id",
     "node": "node_name",
     "namespace": "",
+    "team": "",
     "event": "",
     "arrival": "arrival_time time timestamp submit submit_time creation_time created",
     "scheduled": "scheduled_time",

@@ -390,6 +390,7 @@ class Rows:
         job = f"{namespace}/{row['job']}" if "job" in row else ""
         apart = bool(size) and workers != 1 and self._layout.family in _COUNTING_NODES
         arrival = PodArrival(at_ns, pod, ends[0], ends[1], size or 0, share, job, 1, wait_ns, apart)
+        arrival = arrival._replace(team=row["team"]) if "team" in row else arrival
         yield Submission(arrival, self._origin(given), count, requests, tuple(self._totals))
 
     def _origin(self, given: Row) -> Origin:

@@ -40,8 +40,9 @@ class SacctLines:
     def __init__(self, names: Sequence[str], used: Collection[str]) -> None:
         self._names = [name.replace("_", "") for name in names]
         self._free = [index for index, name in enumerate(self._names) if _FREE_TEXT.fullmatch(name)]
-        # These two have no form, and give neither a time nor an amount.
-        self._matters = [name in used and name not in {"nodelist", "cluster"} for name in names]
+        # These have no form, and give neither a time nor an amount.
+        formless = {"nodelist", "cluster", "account", "user"}
+        self._matters = [name in used and name not in formless for name in names]
 
     def records(self, lines: Iterable[str]) -> Iterator[str]:
         """Yield the text of each row, which may have several lines."""

@@ -7,6 +7,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.bench.traces.events import SECOND, PodArrival
+from kactors.bench.traces.results.job_classes import JobClasses
 from kactors.bench.traces.results.summaries import Sketch
 
 #: In the bounded slowdown a job runs at least this long, or the shortest would decide the mean.
@@ -25,9 +26,13 @@ class _Job:
         waited_ns, causes: those of the pod that has waited longest.
         first_wait_ns: the longest wait for a first start, which is what traces record.
         undelayed_end_ns: the time at which the job would have ended without waits and evictions.
+        team, priority, requests: the first by name, the highest, and the sum among its pods.
     """
 
     arrival_ns: int
+    team: str
+    priority: int
+    requests: Counter[str] = attrs.field(factory=Counter)
     pods: int = 0
     started: bool = True
     finished: bool = True
@@ -44,8 +49,8 @@ class JobFigures:
 
     def __init__(self) -> None:
         self._open: dict[str, _Job] = {}
-        self._never_started = self._only_recorded = 0
-        self._waits, self._slowdowns = Sketch(), Sketch()
+        self._only_recorded = 0
+        self._classes = JobClasses()
         self._recorded, self._simulated = Sketch(), Sketch()
         self._causes: Counter[str] = Counter()
 
@@ -56,9 +61,17 @@ class JobFigures:
         first_wait_ns: int,
         start_ns: int | None,
         end_ns: int | None,
+        requests: Mapping[str, int],
     ) -> None:
         """Record a pod, with its waiting time by cause, its last start, and when it finished."""
-        job = self._open.pop(arrival.job, None) or _Job(arrival.at_ns)
+        namespace, priority = (
+            arrival.pod["metadata"]["namespace"],
+            arrival.pod["spec"].get("priority") or 0,
+        )
+        team = arrival.team or ("" if namespace == "default" else namespace)
+        job = self._open.pop(arrival.job, None) or _Job(arrival.at_ns, team, priority)
+        job.team, job.priority = min(job.team, team), max(job.priority, priority)
+        job.requests.update(requests)
         job.pods += 1
         job.arrival_ns = min(job.arrival_ns, arrival.at_ns)
         if (waited_ns := sum(causes.values())) > job.waited_ns:
@@ -89,32 +102,30 @@ class JobFigures:
             has_room = name in self._causes or len(self._causes) < _CAUSES_MAX
             self._causes[name if has_room else OTHER_CAUSES] += waited_ns
         if not job.started:
-            self._never_started += 1
             self._only_recorded += job.recorded_ns is not None
-            return
-        self._waits.add(job.waited_ns / SECOND)
-        if job.recorded_ns is not None:
+        elif job.recorded_ns is not None:
             self._recorded.add(job.recorded_ns / SECOND)
             self._simulated.add(job.first_wait_ns / SECOND)
-        if job.finished:
-            run_ns = max(job.undelayed_end_ns - job.arrival_ns, _THRESHOLD_NS)
-            self._slowdowns.add(max((job.end_ns - job.arrival_ns) / run_ns, 1.0))
+        run_ns = max(job.undelayed_end_ns - job.arrival_ns, _THRESHOLD_NS)
+        for times in self._classes.of_job(job.requests, job.team, job.priority):
+            times.all_waits.add(job.waited_ns / SECOND)
+            if job.started:
+                times.waits.add(job.waited_ns / SECOND)
+            if job.finished:
+                times.completions.add((job.end_ns - job.arrival_ns) / SECOND)
+                times.slowdowns.add(max((job.end_ns - job.arrival_ns) / run_ns, 1.0))
 
     def result(self) -> dict[str, Any]:
         """Return the figures as plain data."""
-        slowdown, waited_ns = self._slowdowns.summary(), self._causes.total()
+        waited_ns = self._causes.total()
         recorded = {
             "waiting_s": self._recorded.summary(),
             "simulated_waiting_s": self._simulated.summary(),
             "never_started": self._only_recorded,
         }
         return {
-            "arrived": self._waits.count + self._never_started,
-            "finished": self._slowdowns.count,
-            "never_started": self._never_started,
-            "waiting_s": self._waits.summary(),
-            # The sketch would give a slowdown of 1 as 0.99.
-            "bounded_slowdown": {key: value and max(value, 1.0) for key, value in slowdown.items()},
+            **self._classes.everyone.summary(),
+            "classes": self._classes.result(),
             "waited_for": {name: ns / waited_ns for name, ns in self._causes.most_common()},
             "recorded": recorded if self._recorded.count or self._only_recorded else None,
         }

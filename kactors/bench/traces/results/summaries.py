@@ -36,6 +36,14 @@ class Sketch:
             bucket = ceil(log(value) / _LOG_GROWTH)
             self._counts[bucket] = self._counts.get(bucket, 0) + 1
 
+    def without(self, part: "Sketch") -> "Sketch":
+        """Return the values that another sketch of some of them lacks; `largest` stays."""
+        rest = Sketch()
+        rest.count, rest.total = self.count - part.count, self.total - part.total
+        rest.largest = self.largest
+        rest._counts = {key: it - part._counts.get(key, 0) for key, it in self._counts.items()}
+        return rest
+
     def percentile(self, percent: float) -> float:
         """Return the smallest value that this share of all values does not exceed; 0 if empty."""
         above = self.count - ceil(self.count * percent / 100)

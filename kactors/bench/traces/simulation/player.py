@@ -12,6 +12,7 @@ from typing import Final, Protocol
 import attrs
 
 from kactors.api.objects import Object, replaced
+from kactors.bench.clock import thread_cpu_ns
 from kactors.bench.notices import doubt
 from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, Trace, TraceError, gang_of
 from kactors.bench.traces.results.causes import A_NODE, REST_OF_GANG, UNKNOWN, Cause, Wait, cause_of
@@ -321,9 +322,12 @@ class Player:
     def _leave(self, pod: _Pod, fate: str) -> None:
         waited_ns = None if pod.started_ns is None else sum(pod.waited.values())
         end_ns = self.now_ns if fate == "finished" else None
+        began_ns = thread_cpu_ns()
+        requests = dict(zip(self._trace.resources, pod.size, strict=True))
         self._meter.jobs.pod_left(
-            pod.arrival, pod.waited, pod.first_wait_ns, pod.started_ns, end_ns
+            pod.arrival, pod.waited, pod.first_wait_ns, pod.started_ns, end_ns, requests
         )
+        self._meter.overhead_ns += thread_cpu_ns() - began_ns
         self._meter.pod_left(fate, pod.priority, waited_ns)
         if self._meter.on_pod is not None:
             arrival, metadata = pod.arrival, pod.obj["metadata"]

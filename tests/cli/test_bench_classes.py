@@ -1,0 +1,141 @@
+"""``kactors bench scheduler`` shows who waits: by the size, the team and the priority of jobs."""
+
+import csv
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from kactors.bench.traces.results import job_classes
+from tests.bench.traces.helpers import replayed
+from tests.bench.traces.samples import SAMPLES, json_lines, philly_jobs
+from tests.bench.traces.test_formats import NODES
+from tests.cli.test_bench import run
+
+pytestmark = pytest.mark.usefixtures("young_garbage_only")
+
+#: The four small jobs fill the node for an hour. The gang then runs for half an hour.
+TRACE = """team,arrival,duration,cpu,gpu,replicas,gang_size,priority
+web,0,1h,1,2,4,,1
+<b>,0,30m,1,4,2,2,0
+web,0,100,2.5,0,1,,1
+"""
+OPTIONS = ("--trace=t.csv", "--nodes=1")
+
+
+@pytest.fixture(autouse=True)
+def _in_folder_with_trace(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("t.csv").write_text(TRACE)
+
+
+def classes(*options):
+    (policy,) = json.loads(run(*OPTIONS, *options, "--json=-").stdout)["policies"]
+    return {it["name"]: it for it in policy["jobs"]["classes"]}
+
+
+def starving(*options):
+    return [name for name, it in classes(*options).items() if it["starves"]]
+
+
+def test_each_class_has_its_waits_completion_times_and_slowdown():
+    figures = {
+        name: (
+            it["by"],
+            it["arrived"],
+            *(it[key]["mean"] for key in ("waiting_s", "completion_s", "bounded_slowdown")),
+        )
+        for name, it in classes().items()
+    }
+
+    assert figures == {
+        "3 to 4 cores": ("size", 1, 0, 100, 1),
+        "2 GPUs": ("size", 4, 0, 3600, 1),
+        "5 to 8 GPUs": ("size", 1, 3600, 5400, 3),
+        "team <b>": ("team", 1, 3600, 5400, 3),
+        "team web": ("team", 5, 0, 2900, 1),
+        "priority 1": ("priority", 5, 0, 2900, 1),
+        "priority 0": ("priority", 1, 3600, 5400, 3),
+    }
+
+
+def test_the_table_the_csv_file_and_one_plot_show_the_classes():
+    output = " ".join(run(*OPTIONS, "--csv=r.csv", "--report=r.html").stdout.split())
+
+    assert (
+        "mean wait by class 3 to 4 cores 0 s 2 GPUs 0 s 5 to 8 GPUs 1.00 h team <b> 1.00 h"
+        in output
+    )
+    assert "10 times as long as the others: 5 to 8 GPUs, team <b>, priority 0." in output
+    assert "never started by class" not in output
+    rows = csv.reader(Path("r.csv").read_text().splitlines())
+    assert ["mean completion time by class", "team web", "s", "2900.0"] in rows
+    page = Path("r.html").read_text()
+    plot = page.partition("Who waits")[2].partition("</section>")[0].partition('class="chart"')[2]
+    bars = re.findall(r'd="M([\d.]+) [\d.]+L([\d.]+) ', plot)
+    assert [float(end) > float(start) for start, end in bars] == [0, 0, 1, 1, 0, 0, 1]
+    assert "team &lt;b&gt;" in plot
+    assert "team <b>" not in page
+
+
+def test_a_class_that_never_starts_starves():
+    assert starving("--until=50m") == ["5 to 8 GPUs", "team <b>", "priority 0"]
+    assert "never started by class" in run(*OPTIONS, "--until=50m").stdout
+
+
+@pytest.mark.parametrize(
+    "rows",
+    ["0,100,1,1,8\n1,10,1,8,1", "0,1h,1,8,9\n0,1h,1,4,9\n0,1h,1,0,5", "0,1h,1,8,9"],
+    ids=["a short wait", "all jobs with GPUs wait", "only one class"],
+)
+def test_waits_that_are_short_or_shared_are_no_starvation(rows):
+    Path("t.csv").write_text(f"arrival,duration,cpu,gpu,replicas\n{rows}\n")
+
+    assert starving() == []
+    assert any(it["waiting_s"]["max"] for it in classes().values())
+
+
+def test_a_higher_median_alone_is_no_starvation():
+    rows = "a,0,1h,64,1\nb,1,1h,64,1\na,2,1h,64,1\na,9h,1,1,3\n"
+    Path("t.csv").write_text(f"team,arrival,duration,cpu,replicas\n{rows}a,3,1,64,1\n")
+
+    found = classes()
+
+    assert (found["team a"]["waiting_s"]["p50"], found["team b"]["waiting_s"]["max"]) == (0, 3599)
+    assert not found["team b"]["starves"]
+
+
+def test_tables_show_the_largest_teams_and_those_that_starve(monkeypatch):
+    monkeypatch.setattr(job_classes, "_CLASSES_MAX", 11)
+    rows = "".join(f"t{number:02},0,{3600 + number},1,{13 - number}\n" for number in range(10))
+    late = "late,1,1,64,1\nx,2,1,64,1\ny,3,1,64,1\n"
+    Path("t.csv").write_text(f"namespace,arrival,duration,cpu,replicas\n{rows}{late}")
+
+    output = run("--trace=t.csv", "--nodes=2", "--node-size=cpu=64").stdout
+
+    shown = dict.fromkeys(re.findall(r"^  ((?:any other )?team.*?)  ", output, re.MULTILINE))
+    assert [*shown] == ["team late", *(f"team t0{number}" for number in range(8)), "any other team"]
+    assert "Smaller teams or priorities are left out" in output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("contents", "team"),
+    [
+        (SAMPLES["swf"].files, "1"),
+        (SAMPLES["helios"].files, "vcCd"),
+        (SAMPLES["acme-seren"].files, "u1"),
+        (SAMPLES["google-2011"].files, "dXNlcg=="),
+        ([json_lines({**job, "vc": "ee9e8c"} for job in philly_jobs())], "ee9e8c"),
+        (["JobID|User|Account|Submit|Elapsed|NCPUS\n1|ann|physics|0|01:00|1\n"], "physics"),
+        (["JobID|User|Submit|Elapsed|NCPUS\n1|ann|0|01:00|1\n"], "ann"),
+        ([SAMPLES["alibaba-2026"].files[0].replace("gpu_model", "organization")], "A10"),
+    ],
+    ids=["swf", "helios", "acme", "google", "philly", "account", "user", "alibaba"],
+)
+def test_the_team_comes_from_the_trace(tmp_path, contents, team):
+    jobs = replayed(tmp_path, *map(str.encode, contents), nodes=NODES)["jobs"]
+
+    teams = {it["name"]: it["arrived"] for it in jobs["classes"] if it["by"] == "team"}
+    assert teams == {f"team {team}": jobs["arrived"]}
