@@ -228,6 +228,9 @@ class Table:
                 if any(names[len(texts) :]):
                     note = "a row is shorter than the header; its last cells count as empty"
                     notes.assume("short-row", note, self.line)
+                if totals.is_labelled(named):
+                    note = "a row is named like totals, but is not the sum of those above it"
+                    notes.assume("not-totals", f"{note}, so it is replayed", self.line)
                 yield named
 
     def _is_header(self, texts: Sequence[str]) -> bool:

@@ -1,8 +1,7 @@
 """Tells a row of totals, as spreadsheets add it, from a job or a node that is called ``sum``."""
 
 from collections.abc import Sequence
-from contextlib import suppress
-from math import isclose
+from math import isclose, isnan, nan
 from typing import Final
 
 from kactors.bench.traces.cells import resource_name
@@ -29,16 +28,16 @@ class Totals:
         self._sums = dict.fromkeys(self._summed, 0.0)
         self._count = 0
 
+    def is_labelled(self, row: Row) -> bool:
+        """Return whether a row begins with a word such as ``Total``."""
+        return row[self._first].lower() in _WORDS
+
     def are_in(self, row: Row) -> bool:
         """Return whether the next row holds totals; if not, add it to the sums."""
-        is_labelled = row[self._first].lower() in _WORDS
         if not self._may_be_name:
-            return is_labelled
-        numbers = {}
-        for name in self._summed:
-            with suppress(ValueError):
-                numbers[name] = float(row.get(name, ""))
-        if is_labelled and (self._lacks_arrival(row) or self._adds_up(numbers)):
+            return self.is_labelled(row)
+        numbers = {name: _number(row[name]) for name in self._summed if row.get(name)}
+        if self.is_labelled(row) and (self._lacks_arrival(row) or self._adds_up(numbers)):
             return True
         for name, number in numbers.items():
             self._sums[name] += number
@@ -49,7 +48,19 @@ class Totals:
         return bool(self._arrivals) and not any(map(row.get, self._arrivals))
 
     def _adds_up(self, numbers: dict[str, float]) -> bool:
-        matches = [isclose(it, self._sums[name], rel_tol=0.01) for name, it in numbers.items()]
+        matches = [
+            isclose(number, self._sums[name], rel_tol=0.01)
+            for name, number in numbers.items()
+            if not isnan(number + self._sums[name])
+        ]
         if not self._arrivals:
             return self._count > 0 and all(matches)
         return self._count > 1 and bool(matches) and all(matches)  # two jobs may well be alike
+
+
+def _number(text: str) -> float:
+    """Return a plain number. Any other cell, such as ``500m``, makes its column's sum unknown."""
+    try:
+        return float(text)
+    except ValueError:
+        return nan
