@@ -79,4 +79,5 @@ def test_one_slow_round_does_not_reverse_a_significant_difference() -> None:
 
     assert str(rise) == "time: 100.2 before, 120.2 now (20.0% worse)"
     assert (rise.regressed(0.1), rise.regressed(0.3), fall.regressed()) == (True, False, False)
+    assert (rise.as_json()["before"], rise.as_json()["now"]) == (100.25, 120.25)
     assert RateComparison(with_outlier, higher).verdict == "20.0% faster"

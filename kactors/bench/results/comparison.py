@@ -102,10 +102,11 @@ class Change:
 
     def as_json(self) -> dict[str, Any]:
         """Return the comparison as plain data."""
+        before, now = _levels(self.before, self.now)
         return {
             "figure": self.figure,
-            "before": fmean(self.before),
-            "now": fmean(self.now),
+            "before": before,
+            "now": now,
             "significant": self.differs,
             "worse": self.regressed(),
         }
