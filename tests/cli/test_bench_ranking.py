@@ -103,10 +103,25 @@ def test_an_interrupt_leaves_the_ranking_open_and_keeps_the_figures(replays, mon
     assert (written["complete"], written["ranking"]["pairs"][0]["verdict"]) == (False, "open")
 
 
+def test_a_policy_does_not_win_by_leaving_out_the_jobs_that_wait():
+    rows = "0,9h,4,1,4\n10m,1h,4,8,4\n30m,10m,4,0,1\n"
+    Path("t.csv").write_text(f"arrival,duration,cpu,gpu,replicas\n{rows}")
+
+    pairs = json.loads(run(*BOTH, "--until=5h", "--json=-").stdout)["ranking"]["pairs"]
+
+    assert all(default < packing for default, packing in (it["values"][0] for it in pairs[:3]))
+    assert [pair["better"] for pair in pairs] == [None, None, None, "bin-packing"]
+
+
 def test_a_policy_that_starts_no_job_does_not_win_by_its_waits():
     pair = Pair("jobs.waiting_s.mean", ("idle", "busy"), needed=1)
 
-    pair.add({"idle": {}, "busy": {"jobs.waiting_s.mean": 5.0}})
+    pair.add(
+        {
+            "idle": {"jobs.waiting_s.mean": 0.0, "jobs.waiting_s.count": 0},
+            "busy": {"jobs.waiting_s.mean": 5.0, "jobs.waiting_s.count": 1},
+        }
+    )
 
     assert pair.verdict == "tie"
 

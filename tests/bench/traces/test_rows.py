@@ -134,7 +134,10 @@ def test_a_job_may_have_a_name_like_totals_or_a_comment(tmp_path, name, place):
     head, rows = split(PLAIN)
     rows.insert(place, f"{name},1,10,1\n")
 
-    assert len(read(tmp_path, "".join([*head, *rows]))[0]) == 3
+    pods, notes = read(tmp_path, "".join([*head, *rows]))
+
+    assert len(pods) == 3
+    assert ("is named like totals" in notes) == name.isalpha()
 
 
 @pytest.mark.parametrize("row", ["Total,,30,3", "Sum,1,30,3", "Total", "total,,,99"])
@@ -142,6 +145,34 @@ def test_a_row_of_totals_lacks_an_arrival_or_adds_up(tmp_path, row):
     rows = count_rows(tmp_path, f"{PLAIN}{row}\n")
 
     assert (rows.replayed, dict(rows.left_out)) == (2, {"totals": 1})
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "node,cpu\na,500m\nb,1500m\nTotal,2\n",
+        "node;cpu\na;0,5\nb;1,5\nTotal;2\n",
+        "name,arrival,duration,cpu\nc,0,1m,1\nd,1,30,2\nTotal,1,90,3\n",
+    ],
+)
+def test_units_and_decimal_commas_do_not_make_a_node_or_a_job_of_totals(tmp_path, text):
+    assert count_rows(tmp_path, PLAIN, text).left_out == {"totals": 1}
+
+
+def test_a_baseline_that_has_jobs_which_never_started_is_still_compared(tmp_path):
+    jobs = [(1, AT, AT, LATER, 4, "COMPLETED"), (2, AT, LATER, LATER, 4, "CANCELLED")]
+    text, baseline = table("JobID|Submit|Start|End|AllocCPUS|State", jobs, "|"), tmp_path / "b.json"
+    file = written(tmp_path, text.replace("CANCELLED", "FAILED"))
+    earlier = json.loads(run(f"--trace={file}", "--nodes=1", "--json=-").stdout)
+    options = (f"--trace={written(tmp_path, text)}", f"--baseline={baseline}")
+
+    baseline.write_text(json.dumps(earlier))
+    assert run(*options, "--nodes=1").exit_code == 2
+
+    del earlier["trace"]["rows"]  # as in the files of 0.3
+    baseline.write_text(json.dumps(earlier))
+    assert "perhaps only because an older kactors" in run(*options, "--nodes=1").stderr
+    assert run(*options, "--nodes=2").exit_code == 2
 
 
 def test_a_node_may_be_called_total(tmp_path):

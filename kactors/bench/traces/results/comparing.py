@@ -149,10 +149,6 @@ def _after(progress: Progress, before: int, pods: int) -> None:
     progress(before + pods)
 
 
-def _ranked(figures: Mapping[str, float]) -> dict[str, float]:
-    return {name: figures[name] for name in RANKED if name not in _without_pods([figures])}
-
-
 def _spread(values: Sequence[float]) -> dict[str, float | None]:
     """Return the mean, the sample's standard deviation (None for one value) and the extremes."""
     deviation = stdev(values) if len(values) > 1 else None
@@ -260,7 +256,7 @@ class Comparison:
         shifts: int,
         progress: Callable[[str, int], None],
     ) -> None:
-        rounds = {outcome.name: [*map(_ranked, outcome.rounds)] for outcome in outcomes}
+        rounds = {outcome.name: outcome.rounds for outcome in outcomes}
         count = len(outcomes[0].results)
         twos = [*combinations(rounds, 2)]
         pairs = [Pair(figure, names, count + shifts) for figure in RANKED for names in twos]
@@ -289,7 +285,7 @@ class Comparison:
             named(contender.name, problem.reworded(f"with shifted arrivals, {problem}"))
             for problem in replay.meter.problems
         ]
-        return _ranked(Outcome(contender.name, [replay.meter.result()]).rounds[0])
+        return Outcome(contender.name, [replay.meter.result()]).rounds[0]
 
     def _replay(
         self, contender: Contender, outcome: Outcome, trace: Trace, seed: int, progress: Progress
@@ -406,9 +402,14 @@ def _setup(trace: Mapping[str, Any]) -> dict[str, Any]:
 def _redefined(earlier: Mapping[str, Any], trace: Trace) -> set[str]:
     """Return the facts that the same command may have written differently into an older file."""
     totals = earlier.get("overview") or {}
+    names: set[str] = set()
+    # Until 0.3, a job that Slurm had ended before it got anything was replayed.
+    if "rows" not in earlier and trace.rows and trace.rows.left_out["never-started"]:
+        names |= {name for name in _setup(earlier) if not name.startswith("--")}
+        names -= {"nodes", "capacity"}
     if "load_span_s" in totals:
-        return set()
-    names = {"jobs"}
+        return names
+    names.add("jobs")
     if any(note.code == "records-merged" for note in trace.notes):
         return {name for name in _setup(earlier) if not name.startswith("--")}
     if trace.is_batch:

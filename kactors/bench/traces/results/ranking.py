@@ -6,13 +6,14 @@ from typing import Any, Final
 
 import attrs
 
-#: The figures by which schedulers are ranked; less is better in all of them.
-RANKED: Final = (
-    "jobs.waiting_s.mean",
-    "jobs.bounded_slowdown.mean",
-    "makespan_s",
-    "jobs.never_started",
-)
+#: The figures by which schedulers are ranked, in all of which less is better, each with the number
+#: of jobs or pods that it covers.
+RANKED: Final = {
+    "jobs.waiting_s.mean": "jobs.waiting_s.count",
+    "jobs.bounded_slowdown.mean": "jobs.finished",
+    "makespan_s": "pods.finished",
+    "jobs.never_started": "jobs.arrived",
+}
 
 
 @attrs.define
@@ -21,27 +22,29 @@ class Pair:
 
     Attributes:
         needed: the number of replays that must agree: the rounds, and those that are shifted.
-        values: the figure of both in each replay so far; None if no job has contributed to it.
+        values: the figure of both in each replay so far.
     """
 
     figure: str
     names: tuple[str, str]
     needed: int
-    values: list[tuple[float | None, float | None]] = attrs.field(factory=list)
+    values: list[tuple[float, float]] = attrs.field(factory=list)
+    _winners: set[str | None] = attrs.field(init=False, factory=set)
 
     def add(self, figures: Mapping[str, Mapping[str, float]]) -> None:
         """Add the figures of one replay, by the names of the schedulers."""
-        first, second = (figures[name].get(self.figure) for name in self.names)
+        first, second = (figures[name][self.figure] for name in self.names)
         self.values.append((first, second))
+        better, worse = self.names if first < second else reversed(self.names)
+        # A scheduler must not win by never starting the jobs that would wait longest.
+        covered = RANKED[self.figure]
+        is_fair = figures[better][covered] >= figures[worse][covered]
+        self._winners.add(better if is_fair and not isclose(first, second) else None)
 
     @property
     def leader(self) -> str | None:
         """The one that was better in every replay so far; None if there is none."""
-        leaders = {
-            None if a is None or b is None or isclose(a, b) else self.names[a > b]
-            for a, b in self.values
-        }
-        return leaders.pop() if len(leaders) == 1 else None
+        return next(iter(self._winners)) if len(self._winners) == 1 else None
 
     @property
     def verdict(self) -> str:
