@@ -67,7 +67,7 @@ def test_the_table_the_csv_file_and_one_plot_show_the_classes():
         "mean wait by class 3 to 4 cores 0 s 2 GPUs 0 s 5 to 8 GPUs 1.00 h team <b> 1.00 h"
         in output
     )
-    assert "10 times as long as the others: 5 to 8 GPUs, team <b>, priority 0." in output
+    assert "10 times that of the others: 5 to 8 GPUs, team <b> and priority 0." in output
     assert "never started by class" not in output
     rows = csv.reader(Path("r.csv").read_text().splitlines())
     assert ["mean completion time by class", "team web", "s", "2900.0"] in rows
@@ -104,6 +104,30 @@ def test_a_higher_median_alone_is_no_starvation():
 
     assert (found["team a"]["waiting_s"]["p50"], found["team b"]["waiting_s"]["max"]) == (0, 3599)
     assert not found["team b"]["starves"]
+
+
+def test_a_class_that_starves_does_not_hide_another():
+    rows = "a,0,2h,8,8\nb,1,9h,64,1\nc,2,1h,64,3\n"
+    Path("t.csv").write_text(f"team,arrival,duration,cpu,replicas\n{rows}")
+
+    assert [name for name in starving() if "team" in name] == ["team b", "team c"]
+
+
+def test_the_output_stays_short_if_many_teams_starve():
+    rows = "".join(f"t{number},1,1,1,1\n" for number in range(20))
+    Path("t.csv").write_text(f"team,arrival,duration,cpu,replicas\nbig,0,1h,1,64\n{rows}")
+
+    output = run(*OPTIONS).stdout
+
+    assert len(starving()) == 20
+    assert len({*re.findall(r"team t\d+", output)}) == 8
+    assert " and 12 more." in output
+
+
+def test_the_name_of_a_team_stays_in_its_line():
+    Path("t.csv").write_text('team,arrival,duration,cpu\n"a\nb\x1b[2J",0,1,1\nc,0,1,1\n')
+
+    assert "  team a b\\x1b[2J " in run(*OPTIONS).stdout
 
 
 def test_tables_show_the_largest_teams_and_those_that_starve(monkeypatch):

@@ -17,13 +17,13 @@ from kactors.bench.traces.results.job_classes import STARVING_FACTOR
 from kactors.bench.traces.results.job_figures import OTHER_CAUSES
 from kactors.bench.traces.results.meter import PodRecord
 from kactors.bench.traces.results.summaries import PERCENTILES
-from kactors.plain_text import counted
+from kactors.plain_text import counted, listed
 
 #: Tables show this many priorities, the highest ones; JSON and CSV have all.
 _PRIORITIES_SHOWN: Final = 8
 #: The same for the largest causes of waiting.
 _CAUSES_SHOWN: Final = 6
-#: The same for the largest teams, and priorities, among the classes of jobs.
+#: The same for the largest teams, priorities, and starving classes of jobs.
 _CLASSES_SHOWN: Final = 8
 #: A replay that lasts this many times as long as its arrivals mostly shows a cluster that empties.
 _TAIL_FACTOR: Final = 20
@@ -86,10 +86,16 @@ def _of_jobs(jobs: Result, causes: Sequence[str], *, brief: bool) -> _Figures:
         yield Figure("jobs waited for", name, "share"), share
 
 
-def shown_classes(comparison: Comparison) -> list[str]:
+def _starving(jobs: Result) -> list[str]:
+    """Return the names of the classes that starve, those with the most jobs first."""
+    classes = sorted(jobs["classes"], key=lambda it: -it["arrived"])
+    return [it["name"] for it in classes if it["starves"]]
+
+
+def _shown_classes(comparison: Comparison) -> list[str]:
     """Return the names of the classes of jobs that tables show: the largest, and the starving."""
     jobs = [result["jobs"] for outcome in comparison.outcomes for result in outcome.results]
-    starving = {it["name"] for figures in jobs for it in figures["classes"] if it["starves"]}
+    starving = {name for figures in jobs for name in _starving(figures)[:_CLASSES_SHOWN]}
     fullest: Result = max(jobs, key=lambda figures: figures["arrived"], default={"classes": []})
     names: list[str] = []
     for kind, members in groupby(fullest["classes"], lambda it: it["by"]):
@@ -184,7 +190,7 @@ def _of_policy(result: Result, *, brief: bool) -> _Figures:
 def figure_table(comparison: Comparison, *, brief: bool) -> dict[Figure, list[list[float]]]:
     """Return each figure with the values of the rounds, for each policy."""
     table: dict[Figure, list[list[float]]] = {}
-    causes, classes = _causes(comparison, brief=brief), shown_classes(comparison)
+    causes, classes = _causes(comparison, brief=brief), _shown_classes(comparison)
     for column, outcome in enumerate(comparison.outcomes):
         for result in outcome.results:
             for figure, value in chain(
@@ -310,7 +316,8 @@ def _on_ranking(comparison: Comparison) -> Iterator[str]:
         return
     yield (
         f"A difference is firm if it survives {counted(ranking.shifts, 'further replay')} with "
-        f"arrivals shifted by up to {figure_text(ranking.shift_s, 's')}, and a tie otherwise:"
+        f"arrivals shifted by up to {figure_text(ranking.shift_s, 's')}, and the better figure "
+        "covers at least as many jobs; otherwise it is a tie:"
     )
     for figure, pairs in groupby(ranking.pairs, lambda pair: pair.figure):
         texts = []
@@ -326,13 +333,13 @@ def _on_ranking(comparison: Comparison) -> Iterator[str]:
 
 def _on_classes(comparison: Comparison) -> Iterator[str]:
     for outcome in comparison.outcomes:
-        starving = [it["name"] for it in outcome.results[0]["jobs"]["classes"] if it["starves"]]
-        if starving:
+        if starving := _starving(outcome.results[0]["jobs"]):
             yield (
-                f"Under {outcome.name}, these jobs starve, as they wait at least {STARVING_FACTOR} "
-                f"times as long as the others: {', '.join(starving)}."
+                f"Under {outcome.name}, these jobs starve, as their mean or median wait is at "
+                f"least {STARVING_FACTOR} times that of the others: "
+                f"{listed(starving, _CLASSES_SHOWN)}."
             )
-    shown = shown_classes(comparison)
+    shown = _shown_classes(comparison)
     classes = [
         it for outcome in comparison.outcomes for it in outcome.results[0]["jobs"]["classes"]
     ]

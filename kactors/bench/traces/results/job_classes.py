@@ -72,7 +72,7 @@ class JobClasses:
         yield from (self.everyone, self._by_resource[size.resource])
         for kind, key in (
             ("size", size),
-            ("team", _Key(name=f"team {team}" if team else "no team")),
+            ("team", _Key(name=" ".join(["team", *team.split()]) if team else "no team")),
             ("priority", _Key(place=-priority, name=f"priority {priority}")),
         ):
             classes = self._kinds[kind]
@@ -81,24 +81,36 @@ class JobClasses:
 
     def result(self) -> list[dict[str, Any]]:
         """Return the figures of each class as plain data."""
+        starving = {key for classes in self._kinds.values() for key in self._starving(classes)}
         return [
-            {"by": kind, "name": key.name, **times.summary(), "starves": self._starves(key, times)}
+            {"by": kind, "name": key.name, **times.summary(), "starves": key in starving}
             for kind, classes in self._kinds.items()
             for key, times in sorted(classes.items())
         ]
 
-    def _starves(self, key: _Key, times: JobTimes) -> bool:
-        # Jobs without GPUs pass a queue for GPUs, which says nothing about the sizes in that queue.
-        rivals = self._by_resource.get(key.resource, self.everyone)
-        if rivals.all_waits.count == times.all_waits.count:
-            rivals = self.everyone
-        own, others = times.all_waits.summary(), rivals.all_waits.without(times.all_waits).summary()
-        # A median near 0 is soon exceeded, so it counts only if the mean stands out, too.
-        stands_out = others["count"] > 0 and own["mean"] >= 2 * others["mean"]
-        return stands_out and any(
-            own[name] >= max(STARVING_FACTOR * others[name], _STARVING_SECONDS)
-            for name in ("mean", "p50")
-        )
+    def _starving(self, classes: Mapping[_Key, JobTimes]) -> Iterator[_Key]:
+        """Yield the classes that starve; those found first do not hide the others."""
+        waits = {key: times.all_waits for key, times in classes.items()}
+        left: dict[str, Sketch] = {}
+        for key in sorted(waits, key=lambda key: (-waits[key].total / waits[key].count, key)):
+            # Jobs without GPUs pass a queue for GPUs, which says nothing about the sizes in it.
+            rivals = self._by_resource.get(key.resource, self.everyone).all_waits
+            resource = key.resource
+            if rivals.count == waits[key].count:
+                resource, rivals = "", self.everyone.all_waits
+            others = left.get(resource, rivals).without(waits[key])
+            if _starves(waits[key].summary(), others.summary()):
+                left[resource] = others
+                yield key
+
+
+def _starves(own: Mapping[str, float], others: Mapping[str, float]) -> bool:
+    # A median near 0 is soon exceeded, so it counts only if the mean stands out, too.
+    stands_out = others["count"] > 0 and own["mean"] >= 2 * others["mean"]
+    return stands_out and any(
+        own[name] >= max(STARVING_FACTOR * others[name], _STARVING_SECONDS)
+        for name in ("mean", "p50")
+    )
 
 
 def _size_class(requests: Mapping[str, int]) -> _Key:
