@@ -2,9 +2,13 @@
 
 import gc
 import sys
+from collections import deque
+from collections.abc import Callable
+from functools import partial
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Final
 
+from kactors.api.features import enabled
 from kactors.api.meta import key_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import host_ports
@@ -58,7 +62,9 @@ class Replay:
         self.meter = Meter(trace)
         self.meter.ties = core.config.ties
         self._order = RetryOrder(core)
-        self._has_new_room = False
+        self._has_new_room = self._is_evicting = False
+        # The rest of the preemptions of this instant. The scheduler runs after each step.
+        self._steps: deque[Callable[[], None]] = deque()
         self.meter.queue_sort = self._order.sort.name
         core.queue.place_of = self._order.place_of
         self._until_ns = trace.until_ns
@@ -106,6 +112,9 @@ class Replay:
                 for attempt in core.cycles.expire(now_ns):
                     self._backlog.freed(attempt.pod.node_name)
             progressed = self._schedule(now_ns)
+            while self._steps:
+                self._steps.popleft()()
+                progressed |= self._schedule(now_ns)
             # The queue tries its pods again every five minutes. Once after each change is enough,
             # and a trace of months would otherwise consist of these attempts.
             if progressed or now_ns == event_ns:
@@ -158,6 +167,7 @@ class Replay:
         uid, node = binding.pod.uid, binding.pod.node_name
         self._core.cycles.bound(binding)
         pod, _ = self._waiting.pop(uid)
+        was_last = self._order.is_behind(uid)
         self._order.remove(uid)
         self._reasons.pop(uid, None)
         # Preemption prefers the victims that have started last.
@@ -170,15 +180,20 @@ class Replay:
         )
         if binding.pod.nominated_node_name:
             self._backlog.freed(binding.pod.nominated_node_name)
+            if not enabled("BindingIsNoDeletion", self._core.config.minor):
+                # This causes another pass. The last victim is back by then, unless no attempt
+                # follows that of this pod.
+                if was_last:
+                    self._has_new_room = True
+                else:
+                    self._steps.append(partial(self._begin_pass, now_ns))
 
     def _failed(self, attempt: SchedulingAttempt) -> None:
         pod, may_wait = attempt.pod, self._holds_back
+        self._order.failed(pod.uid)
+        self._preempt(pod, [it.pod.uid for it in attempt.effects if isinstance(it, EvictPod)])
         for effect in attempt.effects:
-            if isinstance(effect, EvictPod):
-                self._player.evicted(effect.pod.uid, preempted=True)
-                # Victims leave one by one, each with a pass, so that the last one is the youngest.
-                self._begin_pass(self._player.now_ns)
-            elif isinstance(effect, PatchPodStatus):
+            if isinstance(effect, PatchPodStatus):
                 if effect.reason:
                     self._reasons[effect.pod.uid] = effect.message
                     self._player.rejected(effect.pod.uid, effect.message)
@@ -189,6 +204,21 @@ class Replay:
                     self._nominate(effect.pod.uid, effect.nominated_node)
         if may_wait and not self._core.nominator.node_of(pod.uid):
             self._hold(pod)
+
+    def _preempt(self, pod: PodInfo, victims: list[str]) -> None:
+        """Evict victims one by one. With gangs no attempt comes between, since they go as one."""
+        if not any(map(group_of, filter(None, (pod, *map(self._core.cache.pod, victims))))):
+            self._steps.extend(partial(self._evict, uid) for uid in victims)
+            return
+        for uid in victims:
+            self._player.evicted(uid, preempted=True)
+            self._begin_pass(self._player.now_ns)
+
+    def _evict(self, uid: str) -> None:
+        """Delete a victim. The waiting pods are tried before the pod that replaces it arrives."""
+        self._is_evicting = True
+        self._player.evicted(uid, preempted=True)
+        self._is_evicting = False
 
     def _nominate(self, uid: str, node: str) -> None:
         """Write the nomination of a preemptor, or remove that of a pod whose place it takes."""
@@ -223,6 +253,9 @@ class Replay:
     def put(self, obj: Object) -> None:
         """Show a new or changed object to the scheduler."""
         core, now_ns = self._core, self._player.now_ns
+        if self._is_evicting:
+            self._steps.appendleft(partial(self.put, obj))
+            return
         if obj["kind"] == "Pod":
             spec = obj["spec"]
             if spec.get("schedulerName", "default-scheduler") not in core.frameworks:

@@ -63,6 +63,15 @@ class RetryOrder:
         self._waiters.pop(uid, None)
         self._young.pop(uid, None)
 
+    def failed(self, uid: str) -> None:
+        """Count the first attempt of a pod, so that it backs off in a pass of the same instant."""
+        if waiter := self._young.get(uid):
+            waiter.failures = waiter.failures or 1
+
+    def is_behind(self, uid: str) -> bool:
+        """Return whether the backoff of a pod puts it behind the old ones in this pass."""
+        return self._waiters[uid].lag_ns > 0
+
     def place_of(self, pod: PodInfo) -> Place:
         """Return the place of a waiting pod."""
         uid = pod.uid
