@@ -84,10 +84,15 @@ class Retrying(Replay):
     """Tries all pods of the backlog whenever the replay has decided that none of them can start."""
 
     def _schedule(self, now_ns):
+        steps = list(self._steps)
         progressed = super()._schedule(now_ns)
+        if self._steps and self._steps[0] not in steps:
+            return progressed  # It has only stopped for an eviction.
+        steps = list(self._steps)
         for uid in self._waiting:
             self._backlog.give_back(uid)
         assert not super()._schedule(now_ns)
+        assert list(self._steps) == steps
         return progressed
 
 

@@ -7,7 +7,7 @@ from kactors.bench.meters.external import read_scheduler
 from kactors.bench.traces.events import make_node
 from kactors.bench.traces.simulation.external_replay import ExternalContender
 from tests.bench.test_external import needs_kube_scheduler
-from tests.bench.traces.helpers import GIB, written
+from tests.bench.traces.helpers import GIB, replayed, written
 
 NODE = make_node("a", (("cpu", 8000), ("memory", 64 * GIB)))
 #: The node is full but for one core. ``old`` has failed once more than ``young``.
@@ -77,3 +77,28 @@ def test_a_victim_overtakes_if_it_returns_while_the_others_are_tried(tmp_path, s
     started = starts(tmp_path, scheduler, rows)
 
     assert (started["urgent"], started["victim"], started["old"]) == (60, 110, 180)
+
+
+def test_a_victim_returns_after_the_binding_if_no_other_pod_waits(tmp_path, scheduler):
+    """With one more attempt, ``victim`` would have a longer backoff than ``young``."""
+    rows = "keeper,0,1000,5,9\nfirst,0,30,1,9\nvictim,0,100,2,0\nurgent,5,26,2,9\nyoung,6,100,2,0\n"
+
+    started = starts(tmp_path, scheduler, rows)
+
+    assert (started["victim"], started["young"]) == (31, 131)
+
+
+@pytest.mark.parametrize("backlog", [True, False])
+@pytest.mark.parametrize(("victim_cores", "evictions"), [(8, 2), (4, 4), (1, 16)])
+def test_the_pods_of_an_array_job_share_the_room_of_their_victims(
+    tmp_path, backlog, victim_cores, evictions
+):
+    nodes = [make_node(f"n{index}", (("cpu", 8000), ("memory", GIB))) for index in range(8)]
+    rows = f"0,1000,{victim_cores},0\n" * (64 // victim_cores) + "100,100,1,9\n" * 16
+    policy = Policy("default", backlog=backlog)
+
+    result = replayed(
+        tmp_path, f"arrival,duration,cpu,priority\n{rows}", nodes=nodes, policy=policy
+    )
+
+    assert result["preemptions"] == evictions

@@ -127,7 +127,7 @@ class Replay:
         return bool(len(queue)) and len(queue) > queue.pending().gated
 
     def _schedule(self, now_ns: int) -> bool:
-        """Run the scheduler until it has nothing to do; return whether it has bound a pod."""
+        """Run the scheduler until it is idle or has chosen victims; return whether it has bound."""
         core, attempts = self._core, self.meter.attempts
         released, progressed, failures = "", False, 0
         # Plugins that reject pods at Permit can make them wake each other without end.
@@ -152,7 +152,11 @@ class Replay:
                 released = ""
             if attempt.binding is None:
                 failures += 1
+                steps = len(self._steps)
                 self._failed(attempt)
+                if len(self._steps) > steps:
+                    # Or all pods of an array job would choose victims before any room is free.
+                    break
             elif not attempt.binding.waits_for:
                 progressed, failures = True, 0
                 self._bind(attempt.binding, now_ns)
@@ -167,7 +171,7 @@ class Replay:
         uid, node = binding.pod.uid, binding.pod.node_name
         self._core.cycles.bound(binding)
         pod, _ = self._waiting.pop(uid)
-        was_last = self._order.is_behind(uid)
+        was_last = not self._waiting or self._order.is_behind(uid)
         self._order.remove(uid)
         self._reasons.pop(uid, None)
         # Preemption prefers the victims that have started last.
@@ -208,7 +212,7 @@ class Replay:
     def _preempt(self, pod: PodInfo, victims: list[str]) -> None:
         """Evict victims one by one. With gangs no attempt comes between, since they go as one."""
         if not any(map(group_of, filter(None, (pod, *map(self._core.cache.pod, victims))))):
-            self._steps.extend(partial(self._evict, uid) for uid in victims)
+            self._steps.extendleft(partial(self._evict, uid) for uid in reversed(victims))
             return
         for uid in victims:
             self._player.evicted(uid, preempted=True)
