@@ -1,5 +1,7 @@
 """The mutants in a server with its own sockets and files: their lots, and a few short hunts."""
 
+from unittest.mock import patch
+
 import pytest
 
 from kactors.testing.mutants.corpus import load_corpus
@@ -7,6 +9,8 @@ from kactors.testing.mutants.grading import hunt_mutant
 from kactors.testing.mutants.mutant import Edit, edited
 from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Scope, Target, hunt, run
 from kactors.testing.raft.adapters.load import load_implementation
+from kactors.testing.raft.checks.recovery_phase import Goal
+from kactors.testing.raft.hosted import recovery
 from tests.mutants.hosted import lots
 from tests.mutants.hosted.subject import SERVER, UncalibratedRaft
 from tests.seeds import usually
@@ -110,6 +114,22 @@ def test_a_leader_that_repeats_lost_entries_only_with_the_next_write_fails_a_qui
 
     assert "without a further write" in violation.text.lower()
     assert run(schedule, server).violation is None
+
+
+def test_a_quiet_end_waits_for_a_leader_before_it_checks_the_retries():
+    server = load_implementation(SERVER)
+    schedule = Schedule(Knobs(load_ms=0), (Fault(Kind.BOUNCE_ALL),), Calm.QUIET, wind_down_ms=0)
+    leaders = []
+
+    def wait(world, goal, *arguments, original=recovery._wait):
+        if goal is Goal.CONVERGES:
+            leaders.append(world.leader())
+        original(world, goal, *arguments)
+
+    with patch.object(recovery, "_wait", wait):
+        assert run(schedule, server).violation is None
+
+    assert leaders[0] is not None
 
 
 def test_a_storm_of_datagrams_leaves_a_run_enough_steps_for_its_verdict():

@@ -95,6 +95,8 @@ def _wait_for_retries(world: "HostedWorld") -> None:
         states = {one.member: world.member(one.member).watch.state for one in world.running}
         return [member for member, state in states.items() if state.last_index < view.last_index]
 
+    if "role" in world.implementation.layout.paths:  # without a leader, nothing would be lacking
+        _wait(world, Goal.SERVES, lambda: bool(world.leader()), lambda _: None, lambda: "")
     _wait(
         world,
         Goal.CONVERGES,
