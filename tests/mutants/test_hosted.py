@@ -153,3 +153,7 @@ def test_the_server_without_a_mutant_passes_and_answers():
     assert result.found is None
     assert result.acknowledged > 2 * len(numbers)
     assert result.served > len(numbers)
+
+
+def test_the_server_needs_no_snapshot_after_a_refusal_from_an_earlier_term():
+    assert hunt(0, [406], load_implementation(SERVER)).found is None

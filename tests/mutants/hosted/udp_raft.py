@@ -13,7 +13,11 @@ import zlib
 from collections import deque
 from pathlib import Path
 
+import attrs
+
 from kactors.raft import Config, Configuration, MemoryLog, Raft, RaftError
+from kactors.raft.messages import AppendEntriesReply
+from kactors.raft.storage import BOOTSTRAP_INDEX
 
 _TICK_SECONDS = 0.05
 _PATIENCE_SECONDS = 2.0
@@ -91,7 +95,12 @@ class Server(asyncio.DatagramProtocol):
         self.transport = transport
 
     def datagram_received(self, data, _address):
-        self.raft.step(*pickle.loads(data))
+        message, sender = pickle.loads(data)
+        if isinstance(message, AppendEntriesReply) and not message.success:
+            # The refusal of an earlier term has no hint. The leader would go back before the first
+            # entry, which all members have, and wait for a snapshot that this server cannot send.
+            message = attrs.evolve(message, hint_index=max(message.hint_index, BOOTSTRAP_INDEX))
+        self.raft.step(message, sender)
         self.take_work()
 
     def send(self, messages):
