@@ -1,7 +1,5 @@
 """The mutants in a server with its own sockets and files: their lots, and a few short hunts."""
 
-from unittest.mock import patch
-
 import pytest
 
 from kactors.testing.mutants.corpus import load_corpus
@@ -9,8 +7,6 @@ from kactors.testing.mutants.grading import hunt_mutant
 from kactors.testing.mutants.mutant import Edit, edited
 from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Scope, Target, hunt, run
 from kactors.testing.raft.adapters.load import load_implementation
-from kactors.testing.raft.checks.recovery_phase import Goal
-from kactors.testing.raft.hosted import recovery
 from tests.mutants.hosted import lots
 from tests.mutants.hosted.subject import SERVER, UncalibratedRaft
 from tests.seeds import usually
@@ -21,6 +17,7 @@ pytestmark = [
 ]
 
 _REPLICATION = "kactors.raft.replication"
+_NO_RETRIES = Edit(_REPLICATION, "on_heartbeat_reply", "progress.paused = False", "pass")
 
 
 def test_the_lot_gives_two_sets_of_twenty_that_share_no_mutant():
@@ -107,29 +104,23 @@ def test_a_leader_that_repeats_lost_entries_only_with_the_next_write_fails_a_qui
     server = load_implementation(SERVER)
     lose = Fault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=200), Fault(Kind.BURST)
     schedule = Schedule(Knobs(load_ms=0), lose, Calm.QUIET)
-    lazy = Edit(_REPLICATION, "on_heartbeat_reply", "progress.paused = False", "pass")
 
-    with edited(lazy)():
+    with edited(_NO_RETRIES)():
         violation = run(schedule, server).violation
 
     assert "without a further write" in violation.text.lower()
     assert run(schedule, server).violation is None
 
 
-def test_a_quiet_end_waits_for_a_leader_before_it_checks_the_retries():
+@pytest.mark.parametrize("number", [861, 1907])
+def test_a_quiet_end_checks_the_successor_of_a_leader_that_is_about_to_step_down(number):
     server = load_implementation(SERVER)
-    schedule = Schedule(Knobs(load_ms=0), (Fault(Kind.BOUNCE_ALL),), Calm.QUIET, wind_down_ms=0)
-    leaders = []
 
-    def wait(world, goal, *arguments, original=recovery._wait):
-        if goal is Goal.CONVERGES:
-            leaders.append(world.leader())
-        original(world, goal, *arguments)
+    with edited(_NO_RETRIES)():
+        found = hunt(0, [number], server, Scope(aimed=True)).found
 
-    with patch.object(recovery, "_wait", wait):
-        assert run(schedule, server).violation is None
-
-    assert leaders[0] is not None
+    assert "without a further write" in found.violation.text.lower()
+    assert hunt(0, [number], server, Scope(aimed=True)).found is None
 
 
 def test_a_storm_of_datagrams_leaves_a_run_enough_steps_for_its_verdict():

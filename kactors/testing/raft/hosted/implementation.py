@@ -43,12 +43,13 @@ _OF_COMMITS: Final = (
     "leader completeness, state machine safety, commits on a quorum, durable entries, that members "
     "catch up, and that confirmed writes are committed"
 )
+_OF_RETRIES: Final = "that idle leaders repeat entries"
 #: The rules that need each part of the state.
 _RULES: Final = {
-    "role": _OF_LEADERS,
-    "term": f"rising and durable terms, {_OF_LEADERS}",
+    "role": f"{_OF_RETRIES}, {_OF_LEADERS}",
+    "term": f"rising and durable terms, {_OF_RETRIES}, {_OF_LEADERS}",
     "vote": "one vote in a term and durable votes",
-    "log": f"log matching, leader append-only, {_OF_COMMITS}",
+    "log": f"log matching, leader append-only, {_OF_RETRIES}, {_OF_COMMITS}",
     "commit_index": _OF_COMMITS,
 }
 

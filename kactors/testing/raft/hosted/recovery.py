@@ -7,10 +7,11 @@ reconnect, nor how many entries they send at a time, and TCP waits ever longer a
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from kactors.checking.raft_view import members_text
+from kactors.checking.raft_view import MemberView, members_text
 from kactors.testing.raft.adapters.protocol import Capability
 from kactors.testing.raft.checks.recovery_phase import Goal, RecoveryPhase, report
 from kactors.testing.raft.hosted.stacks import Stack, stacks_of, standstill
+from kactors.testing.raft.hosted.state import State
 from kactors.testing.raft.schedules.schedule import Calm
 from kactors.testing.raft.simulation.machine import REGISTERS
 
@@ -27,6 +28,47 @@ _RESTING_TIMEOUTS: Final = 4
 _TCP_NS: Final = 130 * 10**9
 #: After this many requests without an answer, a client asks less often.
 _EAGER_REQUESTS: Final = 20
+_NO_LASTING_TERM: Final = f"no term has lasted for {_RESTING_TIMEOUTS} election timeouts"
+_NO_LASTING_LEADER: Final = f"no leader has lasted for {_RESTING_TIMEOUTS} election timeouts"
+
+
+class _Office:
+    """Follows the leader, which may be one of an earlier term that has not stepped down yet."""
+
+    def __init__(self, world: "HostedWorld") -> None:
+        self._world = world
+        self._holder: tuple[int, int] | None = None
+        self._since_ns = 0
+
+    def is_undisputed(self) -> bool:
+        """Return whether there is a leader, and no running member is in a later term."""
+        supporters = self._supporters()
+        return bool(supporters) and len(supporters) == len(self._world.running)
+
+    def is_held(self) -> bool:
+        """Return whether there is a leader that a majority can still follow.
+
+        A correct Raft may leave a minority in a later term, so that alone is no failure.
+        """
+        return 2 * len(self._supporters()) > len(self._world.processes)
+
+    def has_lasted(self) -> bool:
+        """Return whether each call for `_RESTING_TIMEOUTS` has found the same such leader."""
+        world, leader = self._world, self._world.leader()
+        holder = None
+        if leader is not None and leader.view is not None and self.is_held():
+            holder = leader.member, leader.view.term
+        if holder is None or holder != self._holder:
+            self._holder, self._since_ns = holder, world.now_ns
+        return world.now_ns - self._since_ns >= _RESTING_TIMEOUTS * world.timeout_ns
+
+    def _supporters(self) -> list[int]:
+        """Return the running members that are in no later term than the leader, if there is one."""
+        leader = self._world.leader()
+        if leader is None or leader.view is None:
+            return []
+        states = _states(self._world)
+        return [member for member, state in states.items() if state.term <= leader.view.term]
 
 
 def recover(world: "HostedWorld", calm: Calm) -> None:
@@ -40,6 +82,7 @@ def recover(world: "HostedWorld", calm: Calm) -> None:
     clients, paths = world.clients, world.implementation.layout.paths
     writes: list[int | None] = []
     reads: list[int] = []
+    office = _Office(world)
 
     def sees_commits() -> bool:
         return world.sees_logs and "commit_index" in paths
@@ -47,12 +90,12 @@ def recover(world: "HostedWorld", calm: Calm) -> None:
     def is_served() -> bool:
         if sees_commits() or world.implementation.answers:
             return any(map(clients.is_done, writes))
-        return "role" not in paths or world.leader() is not None
+        return "role" not in paths or office.is_undisputed() or office.has_lasted()
 
     def write(attempt: int) -> None:
         writes.extend(map(clients.write, _asked(world, attempt)))
 
-    if calm is Calm.QUIET:
+    if calm is Calm.QUIET and "role" in paths:
         _wait_for_retries(world)
     _wait(world, Goal.SERVES, is_served, write, lambda: "no new write is committed")
     highest = world.observer.highest
@@ -92,30 +135,58 @@ def _wait_for_retries(world: "HostedWorld") -> None:
         view = leader.view if (leader := world.leader()) and world.sees_logs else None
         if view is None or view.last_term != view.term:
             return []
-        states = {one.member: world.member(one.member).watch.state for one in world.running}
-        return [member for member, state in states.items() if state.last_index < view.last_index]
+        return [member for member, state in _states(world).items() if _lacks(state, view)]
 
-    if "role" in world.implementation.layout.paths:  # without a leader, nothing would be lacking
-        _wait(world, Goal.SERVES, lambda: bool(world.leader()), lambda _: None, lambda: "")
-    _wait(
-        world,
-        Goal.CONVERGES,
-        lambda: not lacking(),
-        lambda _: None,
-        lambda: f"without a further write, {members_text(lacking())} did not get the last entry",
-    )
+    def has_repeated() -> bool:
+        return office.has_lasted() and not lacking()
+
+    def problem() -> str:
+        if members := lacking():
+            return f"without a further write, {members_text(members)} did not get the last entry"
+        return _NO_LASTING_LEADER
+
+    # Only a leader that lasts shows what is lacking: an old one is about to step down, and a new
+    # one may not have appended its first entry yet.
+    office = _Office(world)
+    _wait(world, Goal.SERVES, office.is_held, _no_request, lambda: "no majority follows the leader")
+    _wait(world, Goal.RESTS, office.has_lasted, _no_request, lambda: _NO_LASTING_LEADER)
+    _wait(world, Goal.CONVERGES, has_repeated, _no_request, problem)
+
+
+def _lacks(state: State, leader: MemberView) -> bool:
+    """Return whether a member's log ends before the leader's last entry, or has another there."""
+    entry = state.entry(leader.last_index)
+    if entry is None:
+        return state.last_index < leader.last_index
+    return entry.term not in (0, leader.last_term)  # a placeholder for a snapshot may have no term
 
 
 def _wait_for_rest(world: "HostedWorld") -> None:
-    """Check that there comes a time in which no member begins a new term."""
+    """Check that there comes a time in which no member begins a new term, and the leader stays."""
     since_ns: dict[int, int] = {}
+    office = _Office(world)
 
-    def has_rested() -> bool:
+    def has_term_lasted() -> bool:
         began_ns = since_ns.setdefault(world.coverage.term, world.now_ns)
         return world.now_ns - began_ns >= _RESTING_TIMEOUTS * world.timeout_ns
 
-    problem = f"no term has lasted for {_RESTING_TIMEOUTS} election timeouts"
-    _wait(world, Goal.RESTS, has_rested, lambda _: None, lambda: problem)
+    def has_rested() -> bool:
+        has_leader_lasted = "role" not in world.implementation.layout.paths or office.has_lasted()
+        return has_term_lasted() and has_leader_lasted
+
+    def problem() -> str:
+        return _NO_LASTING_LEADER if has_term_lasted() else _NO_LASTING_TERM
+
+    _wait(world, Goal.RESTS, has_rested, _no_request, problem)
+
+
+def _states(world: "HostedWorld") -> dict[int, State]:
+    """Return the state of each running member."""
+    return {one.member: world.member(one.member).watch.state for one in world.running}
+
+
+def _no_request(_attempt: int) -> None:
+    """Leave the cluster idle."""
 
 
 def _asked(world: "HostedWorld", attempt: int) -> list["HostedProcess"]:
