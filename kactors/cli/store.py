@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from kactors.search.campaign import Campaign
     from kactors.search.subject_hunt import SubjectHunt
     from kactors.testing.stores.run import StoreOutcome
-    from kactors.testing.stores.source import StoreSource
 
 
 @click.command()
@@ -112,7 +111,11 @@ def store(
     source = StoreSource(name, search.faults, operations, accepted)
     try:
         if replay is None and not no_faults:
-            source = _measured(source, search)
+            with (
+                search.runner.enforced(),
+                progress("measuring how the store starts and fails over"),
+            ):
+                source = source.measured()
         hunt = SubjectHunt(
             source=source,
             runner=search.runner, files=search.files, seed=search.seed, shrinks=shrink,
@@ -138,17 +141,6 @@ def store(
     text = "\n".join((report.as_text(body, failed, judgement), *shown)) + failures_text(campaign)
     search.write(campaign, body, text, judgement)
     context.exit(judgement.exit_status)
-
-
-def _measured(source: StoreSource, search: Search) -> StoreSource:
-    """Return a source whose schedules fit the times that the store needs."""
-    from kactors.testing.stores.calibration import measure
-    from kactors.testing.stores.run import StoreSubject
-
-    with search.runner.enforced(), progress("measuring how the store starts and fails over"):
-        subject = source.subject()
-        assert isinstance(subject, StoreSubject), "its source is a store"
-        return attrs.evolve(source, measurements=measure(subject.store))
 
 
 def _hunt(

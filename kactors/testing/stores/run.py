@@ -13,7 +13,6 @@ from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.fault import Fault
 from kactors.faults.injector import Counts, FiredFault
 from kactors.faults.plan import FaultPlan
-from kactors.faults.vocabulary import damaged_hosts
 from kactors.search import Subject, items_of, milder
 from kactors.search.run_summary import coverage_of_faults
 from kactors.search.signatures import LAST_WORDS, refined
@@ -189,14 +188,13 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             spans = injector.spans()
             writes = clients.acknowledgements[first_write:]
             probes = [*done_without(spans, writes), *_writes(schedule, spans, writes)]
-            damaged = damaged_hosts(span.fault for span in spans)
             if is_ready:
                 running_store.recover(spans)
             exits = [
                 _describe_exit(name, ending)
                 for name, program in programs.items()
                 for ending in program.exits[running_store.early_exits[name] :]
-                if ending.status and program.host.name not in damaged
+                if ending.status and program.host.name not in running_store.damaged
             ]
             logs = running_store.logs()
             faults, limits = injector.counts(), tuple(world.simulation.limits_met)

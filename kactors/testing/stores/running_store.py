@@ -39,6 +39,7 @@ class RunningStore:
         disks: those of the members.
         hung_writes: the writes and syncs that have waited for a stalled disk.
         early_exits: how often each program had ended when the store began to work.
+        damaged: the members whose files a fault has damaged; known once the recovery has begun.
     """
 
     def __init__(self, world: World, store: Store, schedule: Schedule) -> None:
@@ -51,6 +52,7 @@ class RunningStore:
         }
         self.hung_writes: list[HungWrite] = []
         self.early_exits: dict[str, int] = {}
+        self.damaged: tuple[str, ...] = ()
         self.clients = Clients(world, store, schedule)
         self.steady = SteadyClient(self.clients, store, schedule)
         add_roles(
@@ -113,8 +115,8 @@ class RunningStore:
         may_lag = self._store.promise == "durable" or clients.workload.allows_stale_reads
         pause_s = recovery_s / 2 if may_lag else 0.0
         world.run_until(lambda: clients.ended, timeout=pause_s)
-        damaged = damaged_hosts(span.fault for span in spans)
-        steady.start_final_check(damaged, recovery_s - pause_s)
+        self.damaged = damaged_hosts(span.fault for span in spans)
+        steady.start_final_check(self.damaged, recovery_s - pause_s)
 
         def is_over() -> bool:
             return steady.awaited is None or clients.ended or clients.now_ns() >= steady.deadline_ns

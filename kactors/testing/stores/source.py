@@ -11,6 +11,7 @@ from kactors.faults.names import choose_faults
 from kactors.faults.vocabulary import VOCABULARY
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource, relative_to_here
 from kactors.search.user_code import Reference, import_from
+from kactors.testing.stores.calibration import measure
 from kactors.testing.stores.ready_made import READY_MADE
 from kactors.testing.stores.report import failure_lines, log_lines
 from kactors.testing.stores.run import StoreOutcome, StoreSubject
@@ -45,6 +46,15 @@ class StoreSource(SubjectSource):
         """Return the function that creates the subject, and its arguments."""
         arguments = (self.name, self.faults, self.operations, self.accepted, self.measurements)
         return named_subject, arguments
+
+    def measured(self) -> Self:
+        """Return a source whose schedules fit the times that the store needs.
+
+        Raises:
+            StoreError: the store accepts no write, or the client has a mistake.
+        """
+        store = named_subject(self.name, self.faults, self.operations).store
+        return attrs.evolve(self, measurements=measure(store))
 
     def modules(self) -> tuple[str, ...]:
         """Return the modules that the workers need."""
