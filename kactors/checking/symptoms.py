@@ -18,6 +18,8 @@ from kactors.checking.operation import Operation
 from kactors.checking.prefix import as_known
 from kactors.checking.timeline import split_at_return
 
+STALE_READ: Final = "a stale read"
+LOST_WRITE: Final = "a lost write"
 #: The number of writes before an answer that are tried as its explanation.
 _RECENT_WRITES: Final = 30
 
@@ -100,7 +102,7 @@ def _symptom_of_read(read: Operation, key: Key, history: Sequence[Operation]) ->
     if read.result is None:
         written = {write for op in earlier for write in _writes(op)}
         comes_back = any((key, op.result) in written for op in later if op.action == read.action)
-        return "a stale read" if comes_back else "a lost write"
+        return STALE_READ if comes_back else LOST_WRITE
     writers = [op for op in history if (key, read.result) in _writes(op)]
     if not writers:
         return "a read of a value that nobody wrote"
@@ -109,8 +111,8 @@ def _symptom_of_read(read: Operation, key: Key, history: Sequence[Operation]) ->
     if not any(_may_have_written(op) and (key, read.result) in _writes(op) for op in earlier):
         return "a read of a value before it was written"
     # The newer value may be lost, too. But whether anybody reads it later is a matter of chance,
-    # which would split the runs of one bug.
-    return "a stale read"
+    # which would split the runs of one bug. Only a test that ends with final reads can tell.
+    return STALE_READ
 
 
 def _may_have_written(operation: Operation) -> bool:

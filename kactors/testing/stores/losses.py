@@ -3,12 +3,11 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from kactors.checking import Get, Operation
+from kactors.checking import Operation
 from kactors.checking.operation import time_text
 from kactors.plain_text import counted
 from kactors.storage.lost_file import LostChange, LostFile
-from kactors.testing.stores.registers import written_value
-from kactors.testing.stores.workload import FINAL_CLIENT
+from kactors.testing.stores.registers import lost_writes
 
 _LINES_SHOWN: Final = 8
 _CHANGES: Final[Mapping[LostChange, str]] = {
@@ -25,31 +24,6 @@ class HungWrite(NamedTuple):
     member: str
     since_ns: int
     path: str
-
-
-def lost_writes(history: Sequence[Operation]) -> list[Operation]:
-    """Return the acknowledged writes of keys that had an older value, or none, at the end."""
-    answered = [operation for operation in history if operation.return_ns is not None]
-    final_reads = {
-        operation.action.key: operation
-        for operation in answered
-        if operation.client == FINAL_CLIENT and isinstance(operation.action, Get)
-    }
-    writes = {written_value(operation): operation for operation in history}
-    lost = []
-    for write in answered:
-        read = final_reads.get(getattr(write.action, "key", ""))
-        if read is None or written_value(write) is None or write.result is False:
-            continue
-        survivor = None if read.result is None else writes.get(read.result)
-        is_older = read.result is None or (survivor is not None and _precedes(survivor, write))
-        if is_older and _precedes(write, read):
-            lost.append(write)
-    return lost
-
-
-def _precedes(first: Operation, second: Operation) -> bool:
-    return first.return_ns is not None and first.return_ns < second.call_ns
 
 
 def loss_lines(

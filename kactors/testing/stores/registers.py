@@ -10,16 +10,20 @@ All other writes get a key of their own, and every key is read at the end.
 Of two puts that overlap, either may replace the other unread, so only runs with bursts have such.
 A write without an answer overlaps with all later ones, so in other runs it retires its key. In any
 run, several open writes retire it, as the search for an order takes exponential time in them.
+
+A read of an older value may be a stale read or a lost write. The last read of its key decides.
 """
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain, count
+from math import inf
 from typing import Any, Final
 
 import attrs
 
 from kactors.checking import Cas, Get, Operation, Put
 from kactors.checking.linearizability import Failure
+from kactors.checking.symptoms import LOST_WRITE, STALE_READ
 from kactors.evidence.notice import Notice
 from kactors.runtime import Random, stream
 from kactors.testing.stores.history import check_history
@@ -131,21 +135,28 @@ class Registers(Workload):
         """Yield a read of each key."""
         return map(Get, tuple(self.keys))
 
+    def lacks_writes(self, history: Sequence[Operation]) -> bool:
+        """Return whether a key has an older value than it should have, or none."""
+        return bool(lost_writes(history))
+
     def check(self, history: Sequence[Operation], *, is_read: bool) -> Checked:
         """Check that the history is linearizable, apart from the reads that may be stale."""
         del is_read  # a key that was not read shows no loss
+        lost = lost_writes(history)
         if self._promise == "durable":
             history = [
                 operation
                 for operation in history
                 if operation.client == FINAL_CLIENT or not isinstance(operation.action, Get)
             ]
+        losses, history = _separate_losses(history, lost)
         result = check_history(history, all_parts=self._has_accepted_findings)
         failures = result.failures
         if failures and self._has_accepted_findings:  # wrong reads would hide a wrong cas
             writes = [operation for operation in history if not isinstance(operation.action, Get)]
             failures += check_history(writes).failures
-        return Checked([self._violation(failure) for failure in failures], result.undecided)
+        violations = [self._violation(failure) for failure in (*losses, *failures)]
+        return Checked(violations, result.undecided)
 
     def _violation(self, failure: Failure) -> Violation:
         text = f"not {self._promise}: {failure}{_witness(failure)}"
@@ -212,6 +223,64 @@ class Registers(Workload):
     def _opened(self, write: Put | Cas) -> Put | Cas:
         self._states[write.key].open_writes += 1
         return write
+
+
+def lost_writes(history: Sequence[Operation]) -> list[Operation]:
+    """Return the acknowledged writes of keys that had an older value, or none, at the end."""
+    answered = [operation for operation in history if operation.return_ns is not None]
+    last_reads = _last_reads(answered)
+    # A write without an answer, too, has happened once somebody has read its value.
+    written_by_ns: dict[object, float] = {}
+    for operation in answered:
+        value = operation.result if isinstance(operation.action, Get) else written_value(operation)
+        written_by_ns[value] = min(written_by_ns.get(value, inf), operation.return_ns or 0)
+    lost = []
+    for write in answered:
+        read = last_reads.get(_key_of(write))
+        if read is None or written_value(write) is None or write.result is False:
+            continue
+        is_older = read.result is None or written_by_ns[read.result] < write.call_ns
+        if is_older and (write.return_ns or 0) < read.call_ns:
+            lost.append(write)
+    return lost
+
+
+def _last_reads(history: Sequence[Operation]) -> dict[object, Operation]:
+    """Return the final client's last answered read of each key."""
+    return {
+        operation.action.key: operation
+        for operation in history
+        if operation.client == FINAL_CLIENT
+        and isinstance(operation.action, Get)
+        and operation.return_ns is not None
+    }
+
+
+def _separate_losses(
+    history: Sequence[Operation], lost: Sequence[Operation]
+) -> tuple[list[Failure], Sequence[Operation]]:
+    """Return the failure that shows lost writes, if any, and the history without its reads.
+
+    The reads that show a loss and the others are checked apart, so that neither hides the other.
+    """
+    last_reads = _last_reads(history)
+    survivors = {key: last_reads[key].result for key in map(_key_of, lost)}
+    showing, others = [], []
+    for operation in history:
+        key, is_get = _key_of(operation), isinstance(operation.action, Get)
+        shows_loss = is_get and key in survivors and operation.result == survivors[key]
+        if not shows_loss:
+            others.append(operation)
+        if shows_loss or (key in survivors and not is_get):
+            showing.append(operation)
+    for failure in check_history(showing, all_parts=True).failures:
+        if failure.symptom in {STALE_READ, LOST_WRITE}:
+            return [attrs.evolve(failure, symptom=LOST_WRITE)], others
+    return [], history
+
+
+def _key_of(operation: Operation) -> object:
+    return getattr(operation.action, "key", None)
 
 
 def _witness(failure: Failure) -> str:

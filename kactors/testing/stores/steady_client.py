@@ -18,6 +18,7 @@ from kactors.testing.stores.workload import FINAL_CLIENT, Action
 _FIRST_CLIENT: Final = "writer-0"
 #: The number of writes while a store ages.
 _WRITES_OF_AGE: Final = 10
+_AWAITED_READS: Final = ("recovery", "no member has answered reads")
 
 
 class SteadyClient:
@@ -48,7 +49,7 @@ class SteadyClient:
         self.ready_ns: int | None = None
         self.is_prepared = self.is_set_up and not schedule.fresh_keys
         self.has_read_all = False
-        self.awaited: tuple[str, str] | None = ("recovery", "no member has answered reads")
+        self.awaited: tuple[str, str] | None = _AWAITED_READS
         self.deadline_ns = 0
         self.last_errors = ""
 
@@ -103,7 +104,8 @@ class SteadyClient:
         members = [member for member in clients.joined if member not in (*removed, *damaged)]
         self._silent = set()
         self._connections = Connections(self._store.client)  # the earlier ones have another host
-        if self._store.promise == "durable" and schedule.fresh_keys:
+        has_waited = self._store.promise == "durable"  # before this client began
+        if has_waited and schedule.fresh_keys:
             self._outsiders = set(self._members).difference(members)
         new_values = (f"{name}.{number}" for number in count())
         if clients.workload.reads_take_data:
@@ -111,9 +113,12 @@ class SteadyClient:
             # It gets only half of the time, because a full queue takes none.
             self._write(name, new_values, until_ns=(clients.now_ns() + self.deadline_ns) / 2)
         values = self._read_all(name, members)
-        if schedule.open_loop:
-            for member in members if "read_local" in clients.methods else ():
+        if schedule.open_loop and "read_local" in clients.methods:
+            for member in members:
                 self._wait_until_caught_up(name, member, values)
+        if not has_waited and not clients.ended and clients.workload.lacks_writes(clients.history):
+            self._read_again(name, members)
+        if schedule.open_loop:
             self.awaited = ("writes", "reads are answered, but no member has accepted a write")
             self._write(name, new_values)
         self.awaited = None
@@ -135,6 +140,15 @@ class SteadyClient:
         values.update({action: read(action) for action in reads})
         self.has_read_all = not clients.ended
         return {action: value for action, value in values.items() if isinstance(action, Get)}
+
+    def _read_again(self, name: str, members: list[str]) -> None:
+        """Tell lost writes from stale reads, which end once the members had time to agree."""
+        self.awaited = _AWAITED_READS
+        self._silent = set()
+        self._outsiders = set(self._members).difference(members)
+        with self._off_the_clock():
+            time.sleep(self._schedule.recovery_of(self._store) / 2)
+            self._read_all(name, members)
 
     def _wait_until_caught_up(self, name: str, member: str, values: dict[Get, Any]) -> None:
         self.awaited = ("catch-up", f"{member} has not caught up with the others")

@@ -95,6 +95,11 @@ class Workload(ABC):
             is_read: whether all `final_reads` were answered.
         """
 
+    def lacks_writes(self, history: Sequence[Operation]) -> bool:
+        """Return whether the `final_reads` have missed writes, which a repetition may find."""
+        del history
+        return False
+
     def note(self, operation: Operation) -> None:  # noqa: B027 - not all depend on the answers
         """Learn from an operation that was answered."""
 

@@ -20,7 +20,7 @@ from kactors.testing.stores import Refused, Store, StoreError
 from kactors.testing.stores.calibration import check_store, measure, run_without_faults
 from kactors.testing.stores.clients import Connections
 from kactors.testing.stores.elements import Queue
-from kactors.testing.stores.losses import lost_writes
+from kactors.testing.stores.registers import lost_writes
 from kactors.testing.stores.report import history_text, other_workloads
 from kactors.testing.stores.run import Schedule, StoreSubject
 from kactors.testing.stores.running_store import running
@@ -247,7 +247,7 @@ def test_the_loss_of_any_one_write_is_found(promise):
 
         outcome = run(store_of({"write": forgets_one}, promise=promise), seconds=1.0, burst=1)
 
-        assert outcome.kind == promise
+        assert (outcome.kind, outcome.symptom) == (promise, "a lost write")
         assert [one.action for one in lost_writes(outcome.history)] == [write.action]
     assert len(writes) > 10
 
