@@ -11,6 +11,8 @@ from typing import Any, ClassVar, Final
 
 import attrs
 
+from kactors.checking import distinct_queue
+from kactors.checking.distinct import Decision
 from kactors.checking.edn import plain
 from kactors.checking.model import REFUSED, Impossible, Model, Part
 from kactors.checking.operation import Operation
@@ -146,7 +148,7 @@ class AppendStore(ObjectModel):
         ]
 
 
-#: Sets up to this size are searched with all their elements, so that a failure can list them.
+#: A failure lists this many elements; sets up to this size are searched with all of theirs.
 _LISTED_MAX: Final = 16
 
 
@@ -265,6 +267,24 @@ class QueueModel(ObjectModel):
             return state[1:]
         expected = state[0] if state else None
         return REFUSED if operation.result != expected else state[1:]
+
+    def shortcut(self, operations: Sequence[Operation]) -> Decision | None:
+        """Check the history without a search if all elements differ."""
+        if type(self) is not QueueModel:  # a subclass may have other rules
+            return None
+        calls: Sequence[Any] = operations
+        elements = {
+            index: call.action.argument
+            for index, call in enumerate(calls)
+            if self.name_of(call) == "enqueue"
+        }
+        return distinct_queue.decide(operations, elements)
+
+    def describe(self, state: tuple[Any, ...]) -> str:
+        """Return the elements at the front of the queue."""
+        if type(self) is not QueueModel or len(state) <= _LISTED_MAX:
+            return repr(state)
+        return f"{state[:_LISTED_MAX]!r} and {len(state) - _LISTED_MAX:,} more"
 
 
 class LockModel(ObjectModel):

@@ -1,14 +1,15 @@
 """The workloads of lists, transactions and queues, which use the checkers of Maelstrom's."""
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from math import inf
 from pathlib import Path
 from typing import Any, Final
 
-from kactors.checking import Operation
+from kactors.checking import Operation, check
 from kactors.checking.events import Event
 from kactors.checking.isolation import LEVEL_OF
-from kactors.checking.object_models import Call
+from kactors.checking.object_models import Call, QueueModel
 from kactors.evidence.notice import Notice
 from kactors.plain_text import counted
 from kactors.runtime import Random, stream
@@ -251,11 +252,16 @@ class Queue(Elements):
             if missing > sum(one.client != FINAL_CLIENT for one in unanswered):
                 limits.append(_excused_losses(missing))
         violations = list(self._violations_of_set(enqueues, due, elements))
-        if self._promise == "linearizable" and (text := _wrong_order(enqueues, dequeues)):
+        if self._promise == "durable":
+            return Checked(violations, limits=limits)
+        # An element that is lost, repeated or invented would also count as a wrong order.
+        result = check(_delivered(accepted) if violations else accepted, QueueModel())
+        if failure := result.failure:
+            text = f"not linearizable: {failure.blocked}, although the queue held {failure.state}"
             symptom = "a dequeue in the wrong order"
-            finding = Notice("not-linearizable", f"not linearizable: {text}", symptom=symptom)
+            finding = Notice("not-linearizable", text, symptom=symptom)
             violations.append(Violation(self._promise, symptom, finding))
-        return Checked(violations, limits=limits)
+        return Checked(violations, result.undecided, limits)
 
 
 def _excused_losses(missing: int) -> Notice:
@@ -267,31 +273,12 @@ def _excused_losses(missing: int) -> Notice:
     return Notice("queue-losses-excused", text)
 
 
-def _wrong_order(enqueues: Mapping[Any, Operation], dequeues: Sequence[Operation]) -> str:
-    """Describe a dequeue that has passed over an element which was certainly at the front."""
-    for dequeue, oldest in _oldest_left_behind(enqueues, dequeues):
-        # An empty queue has passed over all that was there when the dequeue began.
-        rival = dequeue if dequeue.result is None else enqueues.get(dequeue.result)
-        if rival and _answer_ns(oldest) < rival.call_ns:
-            return f"{dequeue}, although {_argument_of(oldest)!r} was at the front, and came later"
-    return ""
-
-
-def _oldest_left_behind(
-    enqueues: Mapping[Any, Operation], dequeues: Sequence[Operation]
-) -> Iterator[tuple[Operation, Operation]]:
-    """Yield dequeues, each with the earliest enqueue whose element was taken only after it."""
-    answered = [one for one in dequeues if one.return_ns is not None]
-    by_call = sorted(answered, key=lambda one: one.call_ns)
-    oldest: Operation | None = None
-    # Backwards in time, so that the elements that are taken later only become more.
-    for dequeue in sorted(answered, key=_answer_ns, reverse=True):
-        while by_call and by_call[-1].call_ns > _answer_ns(dequeue):
-            enqueue = enqueues.get(by_call.pop().result)
-            if enqueue and (oldest is None or _answer_ns(enqueue) < _answer_ns(oldest)):
-                oldest = enqueue
-        if oldest:
-            yield dequeue, oldest
+def _delivered(history: Sequence[Operation]) -> list[Operation]:
+    """Return a queue's history without the elements that did not enter and leave it just once."""
+    added = {_argument_of(operation) for operation in history if _is_enqueue(operation)}
+    taken = Counter(operation.result for operation in history if not _is_enqueue(operation))
+    kept = {None, *(element for element in added if taken[element] == 1)}
+    return [one for one in history if (_argument_of(one) or one.result) in kept]
 
 
 def _acknowledged_before(time_ns: int, additions: Mapping[str, Operation]) -> set[str]:

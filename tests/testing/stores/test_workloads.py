@@ -12,8 +12,9 @@ from click.testing import CliRunner
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kactors.checking import Cas, Get, Operation, Put, Verdict, check
+from kactors.checking import Cas, Get, Operation, Put
 from kactors.checking.object_models import Call, QueueModel
+from kactors.checking.search import SearchBudget, search
 from kactors.cli.main import main
 from kactors.faults import At, Delay, FaultPlan, For, Pause
 from kactors.testing.stores import Refused, Store, StoreError
@@ -227,10 +228,12 @@ def histories_of_a_queue(draw):
 
 @settings(max_examples=200, deadline=None, derandomize=True)
 @given(histories_of_a_queue())
-def test_a_queue_is_blamed_only_if_the_search_finds_no_order(history):
+def test_a_queue_is_blamed_exactly_if_the_search_finds_no_order(history):
     violations = Queue(store_of(), SHORT).check(history, is_read=True).violations
 
-    assert not violations or check(history, QueueModel()).verdict is Verdict.NOT_LINEARIZABLE
+    assert bool(violations) == (
+        search(QueueModel(), history, SearchBudget(10**6)).blocked is not None
+    )
 
 
 @pytest.mark.slow
@@ -587,3 +590,26 @@ def test_postgres_is_serializable_only_at_that_level():
     assert (strict.findings, strict.unknown) == ([], 0)
     assert strict.acknowledged > 20
     assert lenient.violation.code == "isolation-anomaly"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("methods", "codes"),
+    [
+        ({"dequeue": dequeues_the_newest}, ["not-linearizable"]),
+        ({"enqueue": forgets_an_enqueue}, ["lost-write"]),
+        ({"enqueue": enqueues_twice}, ["duplicate-value"]),
+        (
+            {"enqueue": forgets_an_enqueue, "dequeue": dequeues_the_newest},
+            ["lost-write", "not-linearizable"],
+        ),
+    ],
+)
+def test_the_history_of_a_wrong_queue_is_decided_without_a_search(methods, codes, tmp_path):
+    outcome, file = run(store_of(methods), workload="queue"), tmp_path / "history.jsonl"
+    file.write_text(history_text(outcome))
+
+    result = CliRunner().invoke(main, ["check", str(file), "--max-steps", "1"])
+
+    assert [finding.code for finding in outcome.findings] == codes
+    assert result.exit_code == 1, result.output
