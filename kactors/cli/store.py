@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import IO, TYPE_CHECKING, Final
 
 import attrs
 import click
@@ -12,14 +12,19 @@ from kactors.cli.output import OutputPath
 from kactors.cli.progress import progress
 from kactors.cli.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.cli.shared_options import warn_given
-from kactors.safe_output import write_text
+from kactors.safe_output import warn_unwritten, write_text
 from kactors.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement
     from kactors.search.campaign import Campaign
+    from kactors.search.run_summary import Run
+    from kactors.search.runner import Runner
     from kactors.search.subject_hunt import SubjectHunt
     from kactors.testing.stores.run import StoreOutcome
+
+_TIME_UP: Final = "the time limit came before the run had ended"
+_INTERRUPTED: Final = "the command was interrupted before the run had ended"
 
 
 @click.command()
@@ -95,11 +100,13 @@ def store(
     Exit status:
       0  every run passed
       1  a run failed
-      2  usage error, or a store that does not work without faults (1 with --no-faults)
+      2  usage error, a store that does not start, or a hunt in a store that does not work
+         without faults
       3  inconclusive: too few requests were answered, no write followed a kind of fault, the
          store never failed over, a history was too hard to check, runs are missing, or the hunt
          was interrupted
     """
+    from kactors.search.limits import TimeUp
     from kactors.search.subject_hunt import SubjectHunt, failures_text, untested_faults
     from kactors.testing.stores import StoreError, report
     from kactors.testing.stores.source import StoreSource
@@ -131,9 +138,14 @@ def store(
             judgement = search.runner.judge(campaign, [*untested_faults(campaign), *left_out])
     except StoreError as problem:
         raise click.UsageError(str(problem)) from problem
+    except KeyboardInterrupt as problem:
+        _write_history(history, None, _TIME_UP if isinstance(problem, TimeUp) else _INTERRUPTED)
+        raise
+    _write_history(history, outcome, _why_unfinished(search.runner))
+    if no_faults and replay is None and outcome is not None and outcome.kind == "start":
+        text = f"the store does not work without faults: {outcome.violation}"
+        raise click.UsageError("\n".join((text, *report.log_lines(outcome, whole=logs))))
     failed = outcome if outcome is not None and outcome.new_findings else None
-    if history is not None and outcome is not None:
-        write_text(report.history_text(outcome), history)
     body = report.as_json(
         campaign, failed, search.runner.wall_s, is_hunt=is_hunt, measurements=source.measurements
     )
@@ -141,6 +153,24 @@ def store(
     text = "\n".join((report.as_text(body, failed, judgement), *shown)) + failures_text(campaign)
     search.write(campaign, body, text, judgement)
     context.exit(judgement.exit_status)
+
+
+def _write_history(file: IO[str] | None, outcome: StoreOutcome | None, why_not: str) -> None:
+    """Write the history of a run if it is wanted; without a run, say why the file is unchanged."""
+    from kactors.testing.stores.report import history_text
+
+    if file is None:
+        return
+    if outcome is None:
+        warn_unwritten(file.name, f"there is no history, because {why_not}")
+    else:
+        write_text(history_text(outcome), file)
+
+
+def _why_unfinished(runner: Runner) -> str:
+    if runner.interrupted:
+        return _INTERRUPTED
+    return _TIME_UP if runner.out_of_time else "the process of the run has died"
 
 
 def _hunt(
@@ -158,6 +188,13 @@ def _hunt(
     with hunt.runner.enforced(), progress("running the store without faults"):
         check = run_without_faults(subject.store, subject.accepted)
     runner = hunt.runner
+    first_runs: list[Run] = []
+
+    def keep_first(run: Run) -> None:
+        if run.seed == 0:
+            first_runs.append(run)
+
+    hunt.on_run = keep_first
     campaign, failed = hunt.run(runs)
     for finding in check.new_findings:
         text = f"the store does not work without faults: {finding.with_id}"
@@ -166,9 +203,11 @@ def _hunt(
         if hunt.keep_going and all(finding.id != other.id for other in campaign.findings):
             runner.display.say(f"Also, {text}")
     outcome = None if failed is None else failed.outcome
-    if outcome is None and needs_outcome:
-        with in_time(hunt.runner, "the run for --history"):
-            outcome = subject.run(subject.draw(hunt.seed, 0))
+    if outcome is None and needs_outcome and first_runs:
+        outcome = first_runs[0].outcome
+        if outcome is None and not runner.interrupted:  # a journal has no outcomes
+            with in_time(runner, "the run for --history"):
+                outcome = subject.run(subject.draw(hunt.seed, 0))
     campaign.passed_over += check.findings if hunt.keep_going else check.accepted_findings
     evidence = hunt_evidence(subject.store, campaign, subject.measurements)
     return campaign, outcome, runner.judge(campaign, untested_faults(campaign), evidence)

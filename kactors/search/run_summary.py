@@ -203,7 +203,7 @@ def run_of(
         probes=getattr(outcome, "probes", {}),
         coverage=getattr(outcome, "coverage", coverage),
         sums={name: getattr(outcome, name) for name in subject.sums},
-        outcome=outcome if failed or subject.returns_outcomes else None,
+        outcome=outcome if failed or subject.returns_outcome(number) else None,
     )
 
 

@@ -82,6 +82,11 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
     def run(self, schedule: ScheduleT) -> OutcomeT:
         """Run a schedule."""
 
+    def returns_outcome(self, number: int) -> bool:
+        """Return whether a campaign sees the outcome of a schedule even if it passes."""
+        del number
+        return self.returns_outcomes
+
     def with_faults(self, names: Sequence[str]) -> Self:
         """Return a subject whose schedules have only the named faults, for ``--fault``.
 

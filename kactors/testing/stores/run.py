@@ -268,6 +268,10 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                 text = f"the client has no method {min(missing)}, so {workload} cannot be tested"
                 yield Notice("operation-not-tested", text, operation=min(missing))
 
+    def returns_outcome(self, number: int) -> bool:
+        """Return True for the first schedule, whose history a hunt may have to write."""
+        return number == 0
+
     def accepting(self, schedule: Schedule, ids: Sequence[str]) -> Schedule:
         """Return a schedule whose run also goes on after these findings."""
         return attrs.evolve(schedule, accepted=(*schedule.accepted, *ids))

@@ -1,12 +1,17 @@
 """Single schedules, their histories, and hunts in which hardly a request is answered."""
 
 import json
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
 from kactors.programs.lives import Lives
+from kactors.search import workers
+from kactors.search.limits import TimeUp
+from kactors.search.run_summary import Run
+from kactors.testing.stores.run import StoreSubject
 from kactors.testing.stores.source import named_subject
 
 #: A store in memory, which refuses requests for some of every seven seconds.
@@ -116,3 +121,73 @@ def test_an_unread_error_of_a_client_is_a_violation_or_a_warning(store, monkeypa
 
     assert result.exit_code == status, result.output
     assert f"nobody has handled {error}" in result.output
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("jobs_here")
+@pytest.mark.parametrize("ending", [TimeUp, KeyboardInterrupt])
+def test_a_hunt_that_ends_early_writes_the_history_of_its_first_run(
+    store, tmp_path, monkeypatch, ending
+):
+    run_series = workers.run_series
+
+    def ends_after_one_run(*arguments):
+        for done in run_series(*arguments):
+            yield done
+            if isinstance(done.result, Run):
+                monkeypatch.setattr(StoreSubject, "run", Mock(side_effect=ending))
+                raise ending
+
+    monkeypatch.setattr(workers, "run_series", ends_after_one_run)
+
+    result = store("--history", "history.jsonl", "--json", "-")
+
+    body, lines = json.loads(result.stdout), (tmp_path / "history.jsonl").read_text().splitlines()
+    assert (body["schedules"], body["answered"]) == (1, len(lines))
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("jobs_here")
+def test_a_resumed_hunt_writes_the_history_of_its_first_run(store, tmp_path):
+    for name in ("first", "resumed"):
+        store("--runs", "1", "--resume", "journal", "--history", name)
+
+    assert (tmp_path / "resumed").read_text() == (tmp_path / "first").read_text() != ""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("stage", ["testing.stores.source.measure", "search.workers.run_series"])
+@pytest.mark.parametrize(
+    ("ending", "reason"),
+    [(TimeUp, "the time limit came"), (KeyboardInterrupt, "the command was interrupted")],
+)
+def test_a_hunt_without_a_run_says_why_it_has_no_history(
+    store, tmp_path, monkeypatch, stage, ending, reason
+):
+    monkeypatch.setattr(f"kactors.{stage}", Mock(side_effect=ending))
+
+    result = store("--history", "history.jsonl")
+
+    assert result.exit_code == 3
+    assert f"cannot write 'history.jsonl': there is no history, because {reason}" in result.stderr
+    assert not (tmp_path / "history.jsonl").exists()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [[], ["--schedule", "0"], ["--no-faults"]])
+def test_a_store_that_does_not_start_gets_no_verdict(store, options):
+    result = store(*options, seconds=7)
+
+    assert result.exit_code == 2
+    assert "does not work without faults: no member has accepted a first write" in result.stderr
+
+
+@pytest.mark.slow
+def test_a_store_that_does_not_start_still_shows_its_history_and_logs(store, tmp_path, monkeypatch):
+    talking = STORE.replace('"sleep 1000"', """["sh -c 'seq 20; sleep 1000'"]""")
+    monkeypatch.setitem(globals(), "STORE", talking)
+
+    result = store("--no-faults", "--history", "history.jsonl", "--logs", seconds=7)
+
+    assert "--- m1\n1\n2\n" in result.stderr
+    assert "refused" in (tmp_path / "history.jsonl").read_text()
