@@ -90,18 +90,47 @@ def test_kube_scheduler_starts_the_jobs_of_a_queue_in_the_same_order():
     assert waits == pytest.approx([1092, 1092], abs=1)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", range(usually(6, nightly=100)))
-def test_pods_start_in_the_same_order_whether_they_wait_in_the_queue_or_in_the_backlog(seed):
-    trace = generate(overload(Random(seed)), 25, initial_nodes(NODES[:1]), seed)
+def held_and_queued(trace):
+    """Return the pods of a replay with the backlog, and those of one without it."""
     held, queued = [], []
-
     for pods, backlog in ((held, True), (queued, False)):
         replay = Policy("default", backlog=backlog).replay(trace)
         replay.meter.on_pod = pods.append
         replay.run()
+    return held, queued
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(usually(6, nightly=100)))
+def test_pods_start_in_the_same_order_whether_they_wait_in_the_queue_or_in_the_backlog(seed):
+    trace = generate(overload(Random(seed)), 25, initial_nodes(NODES[:1]), seed)
+
+    held, queued = held_and_queued(trace)
 
     assert starts(held) == starts(queued)
+    assert any(pod.waiting_s for pod in held)
+
+
+def jobs_with_gangs(random):
+    """Return a table of jobs with priorities; some members of a gang arrive after the others."""
+    text, step = "arrival,duration,cpu,priority,gang\n", random.choice([1, 3, 60])
+    for job in range(14):
+        size, duration = random.choice([1, 1, 2, 3]), random.randint(5, 40) * step
+        cores, priority = random.choice([1, 1, 2, 3]), random.choice([0, 5, 9])
+        gang = f"g{job}" if size > 1 else ""
+        for member in range(size):
+            arrival = (job + member * random.choice([0, 0, 2])) * step
+            text += f"{arrival},{duration},{cores},{priority},{gang}\n"
+    return text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", usually([4, 43, 48], nightly=range(300)))
+def test_gangs_preempt_and_start_alike_in_the_queue_and_in_the_backlog(tmp_path, seed):
+    with load_trace([written(tmp_path, jobs_with_gangs(Random(seed)))], nodes=NODES[:1]) as trace:
+        held, queued = held_and_queued(trace)
+
+    assert sorted(starts(held)) == sorted(starts(queued))
     assert any(pod.waiting_s for pod in held)
 
 

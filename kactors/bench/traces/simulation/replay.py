@@ -12,7 +12,7 @@ from kactors.api.features import enabled
 from kactors.api.meta import key_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import host_ports
-from kactors.api.times import format_time
+from kactors.api.times import format_micro_time, format_time
 from kactors.bench.clock import cpu_ns, thread_cpu_ns
 from kactors.bench.notices import still_waiting
 from kactors.bench.progress import Progress, silent
@@ -36,6 +36,7 @@ from kactors.scheduler.schedule_one import SchedulingAttempt
 _TURN: Final = 256
 #: The number of pods at which the scheduler's memory is measured first; then at each doubling.
 _FIRST_MEASURED: Final = 1024
+_MICROSECOND: Final = 1000
 _CODE: Final = (type, ModuleType, FunctionType, BuiltinFunctionType)
 
 
@@ -68,6 +69,8 @@ class Replay:
         self.meter.queue_sort = self._order.sort.name
         core.queue.place_of = self._order.place_of
         self._until_ns = trace.until_ns
+        self._has_gangs = trace.has_gangs
+        self._last_start_ns = 0
         self._core = core
         self._progress = progress
         self._holds_back = backlog
@@ -137,6 +140,7 @@ class Replay:
                 if self._has_new_room:
                     self._has_new_room = False
                     self._begin_pass(now_ns)
+                    released = ""  # Another pod of the backlog may be first now.
                 released = released or self._backlog.release_next()
             began_ns = thread_cpu_ns()
             attempt = core.schedule_one(now_ns)
@@ -165,7 +169,8 @@ class Replay:
     def _begin_pass(self, now_ns: int) -> None:
         for uid in self._order.begin_pass(now_ns):
             self._backlog.reorder(uid)
-            self._core.queue.reorder(uid)
+            for follower in self._order.followers(uid):
+                self._core.queue.reorder(follower)
 
     def _bind(self, binding: Binding, now_ns: int) -> None:
         uid, node = binding.pod.uid, binding.pod.node_name
@@ -174,8 +179,7 @@ class Replay:
         was_last = not self._waiting or self._order.is_behind(uid)
         self._order.remove(uid)
         self._reasons.pop(uid, None)
-        # Preemption prefers the victims that have started last.
-        status = {"startTime": format_time(now_ns)}
+        status = {"startTime": self._stamp_start(now_ns)}
         bound = {**pod, "spec": {**pod["spec"], "nodeName": node}, "status": status}
         self._core.pod_changed(pod, bound, now_ns)
         share = binding.framework.plugins.get(GpuShare.name)
@@ -191,6 +195,17 @@ class Replay:
                     self._has_new_room = True
                 else:
                     self._steps.append(partial(self._begin_pass, now_ns))
+
+    def _stamp_start(self, now_ns: int) -> str:
+        """Return a pod's ``startTime``; preemption prefers the victims that have started last.
+
+        Of victims with the same time, the order on their node decides. Even a failed attempt of a
+        gang changes that order, so with gangs no two pods get the same time.
+        """
+        if not self._has_gangs:
+            return format_time(now_ns)
+        self._last_start_ns = max(now_ns, self._last_start_ns + _MICROSECOND)
+        return format_micro_time(self._last_start_ns)
 
     def _failed(self, attempt: SchedulingAttempt) -> None:
         pod, may_wait = attempt.pod, self._holds_back

@@ -9,6 +9,7 @@ Source: kubernetes pkg/scheduler/backend/queue/scheduling_queue.go (AddUnschedul
 and backoff_queue.go (lessBackoffCompletedWithPriority). ADR 64 has the reasons.
 """
 
+from collections.abc import Iterable
 from typing import Any
 
 import attrs
@@ -82,6 +83,14 @@ class RetryOrder:
         waiter = self._waiters[uid]
         key = self.sort.sort_key(QueuedPod(pod, waiter.arrived_ns, waiter.timestamp_ns))
         return waiter.lag_ns, key, waiter.rank, uid
+
+    def followers(self, uid: str) -> Iterable[str]:
+        """Return the queued pods that have the place of a pod: itself, or the gang it leads."""
+        pod = self._core.queue.find(uid)
+        if pod is None or not (name := group_of(pod)):
+            return (uid,)
+        members = self._core.groups.members(pod.namespace, name)
+        return members if next(iter(members), None) == uid else (uid,)
 
     def begin_pass(self, now_ns: int) -> list[str]:
         """Count an attempt for every pod; return the UIDs of those that get another place."""
