@@ -84,6 +84,27 @@ def test_a_class_that_never_starts_starves():
     assert "never started by class" in run(*OPTIONS, "--until=50m").stdout
 
 
+def test_a_class_that_arrives_last_and_can_never_start_starves():
+    Path("t.csv").write_text("team,arrival,duration,cpu\na,0,10,1\na,1,10,1\nb,20,10,100\n")
+
+    assert starving() == ["65 to 128 cores", "team b"]
+    assert "most of them can never start" in " ".join(run(*OPTIONS).stdout.split())
+
+
+@pytest.mark.parametrize(
+    ("last", "options"),
+    [("b,20,10,64", ["--until=30s"]), ("b,20,10,100\nb,21,10,128\nb,22,10,1\nb,23,10,1", [])],
+    ids=["cut off", "only half of them"],
+)
+def test_a_team_does_not_starve_just_because_some_of_its_jobs_still_wait(last, options):
+    Path("t.csv").write_text(f"team,arrival,duration,cpu\na,0,60,1\n{last}\n")
+
+    team = classes(*options)["team b"]
+
+    assert team["never_started"]
+    assert not team["starves"]
+
+
 @pytest.mark.parametrize(
     "rows",
     ["0,100,1,1,8\n1,10,1,8,1", "0,1h,1,8,9\n0,1h,1,4,9\n0,1h,1,0,5", "0,1h,1,8,9"],

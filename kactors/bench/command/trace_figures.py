@@ -335,9 +335,9 @@ def _on_classes(comparison: Comparison) -> Iterator[str]:
     for outcome in comparison.outcomes:
         if starving := _starving(outcome.results[0]["jobs"]):
             yield (
-                f"Under {outcome.name}, these jobs starve, as their mean or median wait is at "
-                f"least {STARVING_FACTOR} times that of the others: "
-                f"{listed(starving, _CLASSES_SHOWN)}."
+                f"Under {outcome.name}, these jobs starve, as most of them can never start, or "
+                f"their mean or median wait is at least {STARVING_FACTOR} times that of the "
+                f"others: {listed(starving, _CLASSES_SHOWN)}."
             )
     shown = _shown_classes(comparison)
     classes = [

@@ -35,12 +35,14 @@ class JobTimes:
 
     Attributes:
         all_waits: also those of jobs that never started, as far as they have lasted.
+        stuck: the number of jobs that can never start.
     """
 
     waits: Sketch = attrs.field(factory=Sketch)
     all_waits: Sketch = attrs.field(factory=Sketch)
     completions: Sketch = attrs.field(factory=Sketch)
     slowdowns: Sketch = attrs.field(factory=Sketch)
+    stuck: int = 0
 
     def summary(self) -> dict[str, Any]:
         """Return the figures as plain data."""
@@ -99,7 +101,9 @@ class JobClasses:
             if rivals.count == waits[key].count:
                 resource, rivals = "", self.everyone.all_waits
             others = left.get(resource, rivals).without(waits[key])
-            if _starves(waits[key].summary(), others.summary()):
+            # Their waits end with the replay, and so are short if they arrive last.
+            most_are_stuck = len(classes) > 1 and 2 * classes[key].stuck > waits[key].count
+            if most_are_stuck or _starves(waits[key].summary(), others.summary()):
                 left[resource] = others
                 yield key
 

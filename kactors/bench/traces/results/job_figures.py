@@ -23,6 +23,7 @@ class _Job:
 
     Attributes:
         started, finished: whether all of them have.
+        is_stuck: whether one of them can never start.
         waited_ns, causes: those of the pod that has waited longest.
         first_wait_ns: the longest wait for a first start, which is what traces record.
         undelayed_end_ns: the time at which the job would have ended without waits and evictions.
@@ -36,6 +37,7 @@ class _Job:
     pods: int = 0
     started: bool = True
     finished: bool = True
+    is_stuck: bool = False
     waited_ns: int = 0
     causes: Mapping[str, int] = attrs.field(factory=dict)
     first_wait_ns: int = 0
@@ -62,8 +64,14 @@ class JobFigures:
         start_ns: int | None,
         end_ns: int | None,
         requests: Mapping[str, int],
+        *,
+        is_stuck: bool = False,
     ) -> None:
-        """Record a pod, with its waiting time by cause, its last start, and when it finished."""
+        """Record a pod, with its waiting time by cause, its last start, and when it finished.
+
+        Args:
+            is_stuck: whether it still waits when nothing more can happen.
+        """
         namespace, priority = (
             arrival.pod["metadata"]["namespace"],
             arrival.pod["spec"].get("priority") or 0,
@@ -73,6 +81,7 @@ class JobFigures:
         job.team, job.priority = min(job.team, team), max(job.priority, priority)
         job.requests.update(requests)
         job.pods += 1
+        job.is_stuck |= is_stuck
         job.arrival_ns = min(job.arrival_ns, arrival.at_ns)
         if (waited_ns := sum(causes.values())) > job.waited_ns:
             job.waited_ns, job.causes = waited_ns, causes
@@ -109,6 +118,8 @@ class JobFigures:
         run_ns = max(job.undelayed_end_ns - job.arrival_ns, _THRESHOLD_NS)
         for times in self._classes.of_job(job.requests, job.team, job.priority):
             times.all_waits.add(job.waited_ns / SECOND)
+            if job.is_stuck:
+                times.stuck += 1
             if job.started:
                 times.waits.add(job.waited_ns / SECOND)
             if job.finished:

@@ -324,8 +324,16 @@ class Player:
         end_ns = self.now_ns if fate == "finished" else None
         began_ns = thread_cpu_ns()
         requests = dict(zip(self._trace.resources, pod.size, strict=True))
+        # After a limit or an interrupt, the pod might still have started.
+        is_stuck = fate == "pending" and self._meter.complete and self._until_ns is None
         self._meter.jobs.pod_left(
-            pod.arrival, pod.waited, pod.first_wait_ns, pod.started_ns, end_ns, requests
+            pod.arrival,
+            pod.waited,
+            pod.first_wait_ns,
+            pod.started_ns,
+            end_ns,
+            requests,
+            is_stuck=is_stuck,
         )
         self._meter.overhead_ns += thread_cpu_ns() - began_ns
         self._meter.pod_left(fate, pod.priority, waited_ns)
