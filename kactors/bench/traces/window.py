@@ -40,12 +40,13 @@ class Window:
 
     Attributes:
         requested: the largest amount of each resource that one pod requests.
+        rows_beyond: the number of rows of files that come after the limits.
     """
 
     def __init__(self, pods: int | None, until_ns: int | None) -> None:
         self._most_pods = pods
         self._until_ns = until_ns
-        self._pods = self._span_ns = 0
+        self._pods = self._span_ns = self.rows_beyond = 0
         self._has_gangs = False
         self.requested: Counter[str] = Counter()
         self._offered: Counter[str] = Counter()
@@ -56,8 +57,12 @@ class Window:
         self._gangs: Counter[tuple[str, str]] = Counter()
         self._left_out: Counter[tuple[str, str]] = Counter()
 
-    def cut(self, entries: Iterable[Entry]) -> Iterator[Entry]:
+    def cut(self, entries: Iterable[Entry], source: Iterable[Entry] = ()) -> Iterator[Entry]:
         """Yield and count the entries within the window; they are sorted by time, from 0 on.
+
+        Args:
+            source: the iterator from which ``entries`` are made. After the latest time its rest
+                is only counted, so that it causes no warning and no error.
 
         Raises:
             TraceError: there are too many nodes at one time.
@@ -65,6 +70,7 @@ class Window:
         present: set[str] = set()
         for entry in entries:
             if self._until_ns is not None and entry.at_ns > self._until_ns:
+                self.rows_beyond += entry.rows + sum(later.rows for later in source)
                 return
             if isinstance(entry, NodeChange):
                 if entry.node is not None:
@@ -84,6 +90,8 @@ class Window:
             if room:
                 self._count(entry, entry.replicas - left_out)
                 yield entry._replace(left_out=left_out)
+            else:
+                self.rows_beyond += entry.rows
 
     def _count(self, submission: Submission, pods: int) -> None:
         arrival, largest = submission.arrival, next(submission.pods())

@@ -9,6 +9,7 @@ import msgpack
 import pytest
 
 from kactors.bench.traces.events import SECOND, TraceError
+from kactors.bench.traces.readers.jobs import Machine
 from kactors.bench.traces.readers.loading import load_trace
 from kactors.runtime.random import stream
 from tests.bench.traces.helpers import NODE, read, written
@@ -82,6 +83,20 @@ def test_each_row_that_is_left_out_has_its_reason(tmp_path, name, replayed, left
     rows = count_rows(tmp_path, *FILES[name])
 
     assert (rows.replayed, dict(rows.left_out)) == (replayed, left_out)
+
+
+@pytest.mark.parametrize("limit", [{"pods": 2}, {"until_ns": 150 * SECOND}])
+def test_only_the_rows_after_a_limit_are_beyond_it(tmp_path, monkeypatch, limit):
+    fitted, text = Machine.fitted, PLAIN + "c,900,5,1\nd,901,5,1\ne,902,5,1\n"
+    assert count_rows(tmp_path, text, **limit).left_out == {"beyond-limit": 3}
+
+    def losing_a_row(machine, entries):
+        return fitted(machine, (entry for entry in entries if entry.at_ns != SECOND))
+
+    monkeypatch.setattr(Machine, "fitted", losing_a_row)
+    rows = count_rows(tmp_path, text, **limit)
+
+    assert rows.replayed + rows.left_out.total() == rows.read - 1
 
 
 def test_the_output_counts_the_rows(tmp_path):
@@ -223,6 +238,17 @@ def test_a_value_that_is_cut_off_is_not_needed_if_another_says_the_same(tmp_path
 
     assert pods == [("1", 0, 60, None, 4, 0, 0)]
     assert f"a shortened value in column {column.lower()} is ignored" in notes
+
+
+@pytest.mark.parametrize("column", ["Account", "User"])
+@pytest.mark.parametrize(("width", "is_cut_off"), [(19, True), (40, False)])
+def test_the_name_of_a_team_that_is_cut_off_is_a_warning(tmp_path, column, width, is_cut_off):
+    jobs = [(1, AT, "01:00", 1, "research-department-biology")]
+    text = fixed_width(f"JobID|Submit|Elapsed|NCPUS|{column}", jobs, width)
+
+    _, notes = read(tmp_path, text.encode())
+
+    assert ("count as one: run sacct with --parsable2" in notes) == is_cut_off
 
 
 def test_an_id_that_is_cut_off_is_refused_only_for_a_job_that_ran(tmp_path):

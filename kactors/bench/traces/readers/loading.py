@@ -55,11 +55,9 @@ class _Contents:
         spans: the first and the last arrival in each file that has pods.
         sizes: the capacities of the nodes.
         listed: how often each name occurs among the nodes that exist from the start.
-        rows: the number of rows that the entries stand for.
     """
 
     spool: Spool
-    rows: int = 0
     spans: dict[int, tuple[int, int]] = attrs.field(factory=dict)
     sizes: dict[Amounts, None] = attrs.field(factory=dict)
     listed: Counter[str] = attrs.field(factory=Counter)
@@ -68,7 +66,6 @@ class _Contents:
         pods = 0
         for number, entry in enumerate(entries):
             self.spool.add(entry)
-            self.rows += entry.rows
             if isinstance(entry, Submission):
                 times = (entry.at_ns, *self.spans.get(entry.origin.file, ()))
                 self.spans[entry.origin.file] = min(times), max(times)
@@ -136,8 +133,8 @@ def load_trace(
             stated = [] if contents.sizes else reading.spare_nodes()
             contents.add(initial_nodes(stated))
             machine = Machine(contents.sizes, stated, is_batch=reading.is_batch)
-            accounted = rows.left_out.total() + contents.rows
-            for entry in window.cut(machine.fitted(contents.in_order(speedup, rows))):
+            entries = contents.in_order(speedup, rows)
+            for entry in window.cut(machine.fitted(entries), source=entries):
                 replayed.add(entry)
                 rows.replayed += entry.rows
                 if isinstance(entry, Submission):
@@ -146,8 +143,7 @@ def load_trace(
                         notes[entry.origin.file].add(note, entry.origin.line)
             replayed.flush()
             job_sizes.flush()
-        # The window does not read the entries after its end, so they are what remains.
-        rows.left_out["beyond-limit"] = accounted - rows.replayed - rows.left_out.total()
+        rows.left_out["beyond-limit"] = window.rows_beyond
         rows.left_out = +rows.left_out
         if not window.requested:
             raise TraceError(

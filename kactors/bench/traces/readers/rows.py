@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 from unicodedata import normalize
 
 from kactors.api.objects import Object
-from kactors.bench.notices import assumption, omission
+from kactors.bench.notices import assumption, doubt, omission
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import (
     GPU,
@@ -50,6 +50,11 @@ _ACTIONS: Final = {
 }
 #: The formats that state the nodes of a job, rather than processes that may share a node.
 _COUNTING_NODES: Final = frozenset({"sacct", "helios", "acme", "philly"})
+_SHORTENED_TEAM: Final = doubt(
+    "shortened-team",
+    "the name of a team ends with +, so sacct may have cut it off, and teams whose names begin "
+    "alike count as one: run sacct with --parsable2, or widen the column, as in Account%40",
+)
 _INVALID_WAIT: Final = omission(
     "invalid-wait", "a recorded wait is negative or no time, and counts as unknown"
 )
@@ -381,6 +386,8 @@ class Rows:
         requests, share = self._requests(count or 1)
         labels, namespace = self._read("labels", cells.labels), row.get("namespace", "default")
         pod = make_pod(name, self._spec(requests), namespace=namespace, labels=labels, gang=gang)
+        if self._layout.family == "sacct" and row.get("team", "").endswith("+"):
+            self._row_notes.append(_SHORTENED_TEAM)
         if count == 0:
             self._skip("no-replicas", "a row with 0 replicas was ignored")
             return
