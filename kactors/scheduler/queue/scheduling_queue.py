@@ -320,19 +320,18 @@ class SchedulingQueue:
     def _requeue(self, queued: QueuedPod, strategy: Strategy, now_ns: int) -> None:
         if strategy is Strategy.SKIP:
             self._waiting.add(queued)
-        elif self.place_of and not queued.error_count and self._may_return(queued, now_ns):
+            return
+        has_place = self.place_of is not None and not queued.error_count
+        if has_place and now_ns > queued.timestamp_ns:
+            queued.unschedulable_count = 0  # Only the failures of one instant count.
+        # Pods that keep waking each other in one instant back off, or they would block others.
+        if has_place and queued.unschedulable_count < self._RETURNS_MAX:
             self._move_to_active(queued)
         elif strategy is Strategy.AFTER_BACKOFF and self._backoff.backs_off(queued, now_ns):
             if not self._is_gated(queued):
                 self._backoff.add(queued)
         else:
             self._move_to_active(queued)
-
-    def _may_return(self, queued: QueuedPod, now_ns: int) -> bool:
-        """Return False for pods that keep waking each other in one instant, and block others."""
-        if now_ns > queued.timestamp_ns:
-            queued.unschedulable_count = 0
-        return queued.unschedulable_count < self._RETURNS_MAX
 
     def _move_to_active(self, queued: QueuedPod) -> None:
         if not self._is_gated(queued):

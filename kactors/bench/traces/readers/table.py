@@ -22,6 +22,7 @@ _HEAD_LINES: Final = 2000
 _COMMENT: Final = re.compile(r"#+\s|\s*;(?!\S.*;)")
 #: The start of a comment below the header; errors of spreadsheets, such as #N/A, are cells.
 _MARKED: Final = re.compile(r"\s*(```|#(?!(N/A|[A-Z/0]+[!?])(\W|$)))", re.IGNORECASE)
+_BAR_OR_TIME: Final = re.compile(r"\||\d:\d\d")
 _OPEN_QUOTATION: Final = "a quotation mark is not closed"
 #: The line below the header of a table whose columns have fixed widths.
 _RULE: Final = re.compile(r"-+( +-+)+\s*")
@@ -139,16 +140,23 @@ class Table:
     def _is_remark(self, text: str) -> bool:
         return self._has_semicolon_comments and text.lstrip().startswith(";")
 
-    def _skips_comment(self, text: str) -> bool:
-        """Count a comment and return True. It must not be split, as it may say anything."""
-        if not _MARKED.match(text) or (self._header and self.line == self._start + 1):
-            return False
-        is_first = self.layout.family == "sacct" and self.names[0] == "job_name"
-        if is_first and re.search(r"\||\d:\d\d", text):
-            return False  # sacct cannot quote the name of a job
+    def _is_at_header(self) -> bool:
+        return bool(self._header) and self.line == self._start + 1
+
+    def _is_job_of_sacct(self, text: str) -> bool:
+        """Return whether a line is a job whose name comes first, which sacct cannot quote."""
+        begins_with_name = self.layout.family == "sacct" and self.names[0] == "job_name"
+        return begins_with_name and bool(_BAR_OR_TIME.search(text))
+
+    def _is_comment(self, text: str) -> bool:
+        """Return whether a line is a comment, which must not be split, as it may say anything."""
+        return bool(_MARKED.match(text)) and not (
+            self._is_at_header() or self._is_job_of_sacct(text)
+        )
+
+    def _count_comment(self) -> None:
         self._notes.rows.read += 1
         self._notes.skip("comment", "a comment was ignored", self.line)
-        return True
 
     def _cells_of_sacct(self) -> Iterator[list[str]]:
         lines = SacctLines(self.names, {*self.layout.used()})
@@ -157,7 +165,10 @@ class Table:
             if "\n" in record.strip():
                 text = "a text of a job continues in the next line"
                 self._notes.assume("continued-line", text, self.line)
-            yield [] if self._skips_comment(record) else lines.cells(record)
+            if self._is_comment(record):
+                self._count_comment()
+            else:
+                yield lines.cells(record)
             self.line += record.count("\n")
 
     def _cells(self) -> Iterator[list[str]]:
@@ -167,16 +178,23 @@ class Table:
             starts = [dashes.start() for dashes in re.finditer("-+", below)]
             if len(starts) == len(self.names):
                 for text in lines:
-                    is_row = not (_RULE.fullmatch(text) or self._skips_comment(text))
-                    yield _cut(text, starts) if is_row else []
+                    if self._is_comment(text):
+                        self._count_comment()
+                    elif not _RULE.fullmatch(text):
+                        yield _cut(text, starts)
                     self.line += 1
                 return
         record: list[str] = []
 
         def without_comments() -> Iterator[str]:
             for text in lines:
-                is_row = record or not (self._is_remark(text) or self._skips_comment(text))
-                record.append(_spaced(text, self._delimiter) if is_row else "")
+                if not record and self._is_comment(text):
+                    self._count_comment()
+                    record.append("")
+                elif not record and self._is_remark(text):
+                    record.append("")
+                else:
+                    record.append(_spaced(text, self._delimiter))
                 yield record[-1]
 
         try:
@@ -211,7 +229,8 @@ class Table:
             if not any(texts) or self._is_header(texts):
                 continue
             # A spreadsheet puts a comment that contains the delimiter in quotation marks.
-            if not any(texts[1:]) and self._skips_comment(texts[0]):
+            if not any(texts[1:]) and self._is_comment(texts[0]):
+                self._count_comment()
                 continue
             notes.rows.read += 1
             named = dict(zip(names, texts, strict=False))
@@ -235,9 +254,7 @@ class Table:
 
     def _is_header(self, texts: Sequence[str]) -> bool:
         """Return whether a row is the header, which joined files have several times."""
-        if not self._header:
-            return False
-        if self.line == self._start + 1:
+        if self._is_at_header():
             return True
         return len(texts) == len(self._header) and all(
             normal_name(text) == name

@@ -401,21 +401,25 @@ def _setup(trace: Mapping[str, Any]) -> dict[str, Any]:
 
 def _redefined(earlier: Mapping[str, Any], trace: Trace) -> set[str]:
     """Return the facts that the same command may have written differently into an older file."""
+    recorded = {name for name in _setup(earlier) if not name.startswith("--")}
     totals = earlier.get("overview") or {}
     names: set[str] = set()
     # Until 0.3, a job that Slurm had ended before it got anything was replayed.
     if "rows" not in earlier and trace.rows and trace.rows.left_out["never-started"]:
-        names |= {name for name in _setup(earlier) if not name.startswith("--")}
-        names -= {"nodes", "capacity"}
-    if "load_span_s" in totals:
-        return names
-    names.add("jobs")
-    if any(note.code == "records-merged" for note in trace.notes):
-        return {name for name in _setup(earlier) if not name.startswith("--")}
+        names |= recorded - {"nodes", "capacity"}
+    if "load_span_s" not in totals:
+        has_merged_jobs = any(note.code == "records-merged" for note in trace.notes)
+        names |= recorded if has_merged_jobs else _counted_otherwise(trace, bool(totals))
+    return names
+
+
+def _counted_otherwise(trace: Trace, has_overview: bool) -> set[str]:
+    """Return the facts that have another meaning in files without ``load_span_s``."""
+    names = {"jobs"}
     if trace.is_batch:
         names |= {"nodes", "capacity", "requests", "offered load", "pods", "pods by priority"}
     if trace.until_ns is not None:
-        names |= {"nodes", "offered load" if totals else "pods"}
+        names |= {"nodes", "offered load" if has_overview else "pods"}
     if isinstance(deque(trace.events(), 1)[0], NodeChange):  # it comes after the last arrival
         names |= {"nodes", "capacity"}
     return names
