@@ -13,9 +13,12 @@ import gc
 import os
 import signal
 import sys
+import threading  # noqa: TID251 - live-only module
+import time  # noqa: TID251 - live-only module
 from collections.abc import Awaitable, Callable, Sequence
 from datetime import UTC, datetime
 from functools import partial
+from typing import Final
 
 if __name__ == "__main__":  # as in commands: garbage collections would slow the imports down
     gc.disable()
@@ -32,6 +35,8 @@ from kactors.errors import KactorsError
 from kactors.preloading import preload
 from kactors.runtime import Event
 from kactors.runtime.sim.huge_pages import use_huge_pages
+
+_CONVERSION_SECONDS: Final = 0.5
 
 
 def log(line: str) -> None:
@@ -96,6 +101,13 @@ def _fastest_loop() -> asyncio.AbstractEventLoop:
     return uvloop.new_event_loop()
 
 
+def _convert_pages() -> None:
+    """Convert new memory to huge pages, which would hold up all actors if their thread did it."""
+    while True:
+        time.sleep(_CONVERSION_SECONDS)
+        use_huge_pages()
+
+
 def main(directory: str, process: str, *more: str) -> int:
     """Run a process; return its exit status."""
     appliers: list[Apply] = []
@@ -115,7 +127,8 @@ def main(directory: str, process: str, *more: str) -> int:
 
     try:
         if machine:
-            enter(machine)
+            enter(machine)  # before any thread begins
+        threading.Thread(target=_convert_pages, name="huge pages", daemon=True).start()
         is_master = process in data.settings().topology.master_names
         System.mostly_local = is_master  # its etcd, apiserver and scheduler
         # Actors run faster on asyncio, but containers and the channel of faults need trio.
@@ -134,6 +147,4 @@ if __name__ == "__main__":
     preload()  # an import would hold up all actors of the process
     gc.freeze()
     gc.enable()
-    # The collector runs when the heap has grown, which is when there are new pages to convert.
-    gc.callbacks.append(lambda _phase, _info: use_huge_pages())
     sys.exit(main(*sys.argv[1:]))
