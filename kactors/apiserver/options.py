@@ -228,11 +228,11 @@ _WRITE_AS_USUAL: Final = WriteOptions()
 def _field_manager_errors(manager: str) -> list[FieldError]:
     if len(manager.encode()) > _MANAGER_BYTES_MAX:
         return [too_long("fieldManager", _MANAGER_BYTES_MAX)]
-    for position, letter in enumerate(manager):
-        if not letter.isprintable():
-            detail = f"invalid character U+{ord(letter):04X} (at position {position})"
-            return [invalid("fieldManager", manager, detail)]
-    return []
+    if manager.isprintable():
+        return []
+    position = [letter.isprintable() for letter in manager].index(False)
+    detail = f"invalid character U+{ord(manager[position]):04X} (at position {position})"
+    return [invalid("fieldManager", manager, detail)]
 
 
 @classes.frozen

@@ -322,7 +322,6 @@ def key_of(prefix: bytes, namespace: str, name: str) -> bytes:
     return prefix + (f"{namespace}/{name}" if namespace else name).encode()
 
 
-@lru_cache(maxsize=4096)
 def name_in(prefix: bytes, key: bytes) -> tuple[str, str]:
     """Return the namespace (empty if cluster-scoped) and the name of an object from its key.
 

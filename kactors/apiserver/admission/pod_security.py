@@ -159,6 +159,8 @@ class PodSecurity(Plugin):
 
         Source: ``staging/src/k8s.io/pod-security-admission/api/helpers.go``, `PolicyToEvaluate`.
         """
+        if not any(name.startswith(_PREFIX) for name in labels):
+            return self.configuration.defaults
         standards = []
         for mode, default in zip(MODES, self.configuration.defaults, strict=True):
             level = labels.get(f"{_PREFIX}{mode}", default.level)

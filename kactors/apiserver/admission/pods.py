@@ -110,6 +110,8 @@ class RuntimeClass(Plugin):
         """
         spec: Object = request.new.setdefault("spec", {})
         runtime_class = await self._class_of(request)
+        if not runtime_class:
+            return
         overhead = field(runtime_class, "overhead", "podFixed")
         if spec.get("overhead") and overhead and not _same(spec["overhead"], overhead):
             raise request.refusal(_MISMATCH)

@@ -349,8 +349,11 @@ class FlowFilter:
             width = self.control.width_of_list(flow, self._object_count(request))
         response: ApiResponse
         try:
-            async with self.control.seats(flow, width):
+            if flow.level is None:
                 response = await handle(request)
+            else:
+                async with self.control.seats(flow, width):
+                    response = await handle(request)
         except ApiError as refusal:
             response = ApiResponse(refusal.code, encode(refusal.status()))
         if request.origin is None:

@@ -8,16 +8,14 @@ from a shared watch. It stores recent events, so that clients with an earlier re
 from collections import Counter, deque
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import lru_cache
 from typing import Final
 
 import attrs
-import orjson
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError
-from kactors.api.codec import decode
 from kactors.api.requests import ApiWatch, Impersonation, WatchEvent
+from kactors.apiserver.http.writing import json_of
 from kactors.runtime import EndOfChannel, Event, Waiter, cancel_scope, waiter
 from kactors.transport.envelope import Address
 from kactors.transport.http.messages import BodyWriter, chunk_of
@@ -256,19 +254,7 @@ def _key_of(watch: ApiWatch) -> _Key:
     )
 
 
-#: Events whose JSON is remembered for the next watcher, and how large their objects may be.
-_LINES: Final = 1024
-_BYTES_MAX: Final = 32_768
-
-
 def plain_line(event: WatchEvent) -> bytes:
     """Encode a watch event as a line of JSON."""
-    line = _remembered if len(event.body) <= _BYTES_MAX else _event_line
-    return line(event.type, event.body, event.revision)
-
-
-def _event_line(kind: str, body: bytes, revision: int) -> bytes:
-    return orjson.dumps({"type": kind, "object": decode(body, revision)}) + b"\n"
-
-
-_remembered = lru_cache(maxsize=_LINES)(_event_line)
+    obj = json_of(event.body, event.revision)
+    return b'{"type":"%b","object":%b}\n' % (event.type.encode(), obj)

@@ -24,8 +24,8 @@ from kactors.wire.yaml_writer import yaml_text
 _NO_CACHE: Final[Header] = (b"cache-control", b"no-cache, private")
 
 
-#: Responses of objects up to this size are remembered.
-_SMALL: Final = 16_384
+#: The JSON of objects up to this size is remembered.
+_SMALL: Final = 32_768
 
 
 #: Larger answers are not written in the style of YAML, which takes a second for some megabytes.
@@ -80,18 +80,23 @@ def refusal(problem: ApiError, accept: str = "") -> Response:
     return response_in(status_form(accept), status, problem.code, _retry_after(status))
 
 
-def stored_object(body: bytes, revision: int) -> Response:
+def stored_object(
+    body: bytes, revision: int, status: int = 200, headers: Iterable[Header] = ()
+) -> Response:
     """Return a response with one stored object in JSON."""
-    return (
-        _stored_object(body, revision) if len(body) <= _SMALL else _object_response(body, revision)
-    )
+    return Response(status, json_of(body, revision) + b"\n", JSON, (_NO_CACHE, *headers))
 
 
-def _object_response(body: bytes, revision: int) -> Response:
-    return json_response(200, decode(body, revision))
+def json_of(body: bytes, revision: int) -> bytes:
+    """Return a stored object in JSON, which its writer, its readers and its watchers all get."""
+    return _remembered_json(body, revision) if len(body) <= _SMALL else _json(body, revision)
 
 
-_stored_object = lru_cache(maxsize=1024)(_object_response)
+def _json(body: bytes, revision: int) -> bytes:
+    return orjson.dumps(decode(body, revision))
+
+
+_remembered_json = lru_cache(maxsize=1024)(_json)
 
 
 def _shown_warnings(warnings: Iterable[str]) -> Sequence[str]:
@@ -122,6 +127,8 @@ def response_of(answer: ApiResponse, asked: AnswerOptions) -> Response:
     if answer.code >= 400 or asked.resource is None:
         status = decode(answer.body)
         return response_in(asked.refused, status, answer.code, headers + _retry_after(status))
+    if answer.body and asked.form is PLAIN:
+        return stored_object(answer.body, answer.revision, answer.code, headers)
     obj = _object_of(answer, asked.resource, alone=not asked.form.transform)
     if asked.form.transform and (obj.get("apiVersion"), obj.get("kind")) != ("v1", "Status"):
         obj = transformed(obj, asked.resource, asked.form, asked.query, asked.now_ns)

@@ -13,7 +13,6 @@ from functools import lru_cache
 from typing import Final
 
 import attrs
-import msgpack
 
 from kactors import classes
 from kactors.api.codec import Memo
@@ -41,8 +40,8 @@ _KUBECTL: Final = "kubectl"
 _ANNOTATIONS_BYTES_MAX: Final = 256 * 1024
 
 
-#: The packed managed fields of small new objects, by their content and their writer.
-_NEW_ENTRIES: Final[Memo[bytes | None]] = Memo(256)
+#: The managed fields of small new objects, by their content and their writer.
+_NEW_ENTRIES: Final[Memo[Sequence[Object]]] = Memo(256)
 _REMEMBERED_BYTES_MAX: Final = 16 * 1024
 
 
@@ -122,7 +121,8 @@ class FieldManager:
         """Return the ``managedFields`` of a new object.
 
         The pods of one workload differ only in their names, which have no manager. Remembering the
-        result saves a tenth of all that a live control plane spends on such a pod.
+        result saves a tenth of all that a live control plane spends on such a pod. The pods also
+        share their ``fieldsV1``, which is a third of their memory, and is never changed in place.
         """
         resource, key = self.resource, None
         if resource.structure is None and resource is self.versions.stored:
@@ -130,12 +130,11 @@ class FieldManager:
             kind = (resource.api_version, resource.plural, resource.minor)
             key = Memo.key_of((writer, kind, without(new, "metadata", "name")))
             key = key if key is not None and len(key) <= _REMEMBERED_BYTES_MAX else None
-        if (packed := _NEW_ENTRIES.get(key)) is not None:
-            return list(msgpack.unpackb(packed))  # a copy, which admission may change
-        entries = self._updated_entries(_unset(resource), new, Managers())
-        if key is not None:
-            _NEW_ENTRIES.put(key, Memo.key_of(entries))
-        return entries
+        entries = _NEW_ENTRIES.get(key)
+        if entries is None:
+            entries = self._updated_entries(_unset(resource), new, Managers())
+            _NEW_ENTRIES.put(key, entries)
+        return [dict(entry) for entry in entries]
 
     def _updated_entries(self, before: Object, new: Object, managers: Managers) -> list[Object]:
         """Return the entries after a change from ``before``, which is in the request's version."""

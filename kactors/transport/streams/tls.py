@@ -83,6 +83,7 @@ class TlsStream:
         self, raw: ByteStream, context: ssl.SSLContext, *, server_name: str | None = None
     ) -> None:
         self._raw = raw
+        self._send_nowait: Callable[[bytes], int] | None = getattr(raw, "send_nowait", None)
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(
             self._incoming,
@@ -245,9 +246,12 @@ class TlsStream:
         while records := self._outgoing.read():
             if self._is_torn:
                 raise ConnectionReset(f"a send to {self.peer} failed or was cancelled: reconnect")
-            self._is_torn = True
-            await self._raw.send_all(records)
-            self._is_torn = False
+            if self._send_nowait is not None:  # the lock has let other tasks run already
+                records = records[self._send_nowait(records) :]
+            if records:
+                self._is_torn = True
+                await self._raw.send_all(records)
+                self._is_torn = False
 
     async def _send_close_notify(self) -> None:
         async with self._sending:
