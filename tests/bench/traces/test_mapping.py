@@ -67,6 +67,19 @@ def test_a_file_without_a_header_is_mapped_by_names_or_by_numbers(tmp_path):
     assert read(tmp_path, row.replace(",", "  "), columns=numbers)[0] == PODS
 
 
+@pytest.mark.parametrize("row", ["20,1,3,x", "20,9,3,gpu"])
+def test_a_row_that_contains_the_numbers_of_columns_is_no_header(tmp_path, row):
+    pods, _ = read(tmp_path, f"0,9,4,x\n{row}\n30,9,2,x\n", columns=["arrival=1", "cpu=3"])
+
+    assert [(pod[1], pod[4]) for pod in pods] == [(0, 4), (20, 3), (30, 2)]
+
+
+def test_a_number_beyond_the_last_column_is_a_name(tmp_path):
+    pods, _ = read(tmp_path, "arrival,2025,2026\n0,1,2\n", columns=["cpu=2026"])
+
+    assert pods[0][4] == 2
+
+
 def test_the_unit_at_the_end_of_a_mapped_name_counts(tmp_path):
     pods, _ = read(tmp_path, "took_ms,cpu\n1500,1\n", columns=["duration=took_ms"])
 

@@ -178,7 +178,9 @@ class Formats:
             fields.discard("name")  # the column with the names of the nodes may be called so
         is_list = "node" in as_nodes[1].columns and not fields & POD_FIELDS
         match = as_nodes if is_list else as_pods
-        return match if len(match[1].columns) > 1 else None
+        # A cell that equals the number in --column cpu=3 does not make its row a header.
+        has_position = bool({*match[1].used()} & {*_positions(len(names))})
+        return match if len(match[1].columns) > 1 and not has_position else None
 
     def without_header(self, cells: Sequence[str], delimiter: str, file: str) -> Match | None:
         """Return how a table is read that has this row, if a built-in layout recognizes it."""
@@ -202,7 +204,7 @@ class Formats:
         Raises:
             TraceError: several mappings fit.
         """
-        numbers = [str(index + 1) for index in range(width)]
+        numbers = _positions(width)
         named = [layout for layout in self._candidates() if layout.family == self.family]
         fitting = [
             layout
@@ -306,6 +308,10 @@ def _inherited(column: Column, old: Column | None) -> Column:
         return column
     keeps_unit = column.unit is None and column.names[0] in old.names
     return Column(column.names, old.unit if keeps_unit else column.unit, column.per or old.per)
+
+
+def _positions(width: int) -> list[str]:
+    return [str(index + 1) for index in range(width)]
 
 
 def _is_position(column: Column) -> bool:
