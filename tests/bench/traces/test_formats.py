@@ -110,6 +110,43 @@ def test_swf_jobs_have_their_allocated_processors_or_else_the_requested_ones(tmp
     assert "a row without run_time was ignored (line 3)" in notes
 
 
+def extended_swf(*extras):
+    """Return a log in which the jobs have further fields, and 1, 2 or more cores."""
+    rows = (swf_row(job, allocated=job, submit=10 * job) for job in range(1, len(extras) + 1))
+    return "; a remark\n" + "".join(
+        f"{row[:-1]} {extra}\n" for row, extra in zip(rows, extras, strict=True)
+    )
+
+
+@pytest.mark.parametrize("options", [{}, {"trace_format": "swf"}])
+@pytest.mark.parametrize(
+    "extras",
+    [("{7,7} short", "{8} long"), ("", "5 6"), ("7," * 17 + "7", "8")],
+    ids=["lists", "only later", "18 cells between commas"],
+)
+def test_further_fields_of_swf_are_ignored_with_a_warning(tmp_path, extras, options):
+    pods, notes = read(tmp_path, extended_swf(*extras), **options)
+
+    assert pods == [("1", 0, 100, None, 1, 0, 0), ("2", 10, 100, None, 2, 0, 0)]
+    assert "the fields after the first 18 are ignored" in notes
+
+
+def test_a_wide_table_of_numbers_is_swf_only_if_something_says_so(tmp_path):
+    content = " ".join(map(str, range(1, 21))) + "\n"
+
+    with pytest.raises(TraceError, match="not a known trace format"):
+        read(tmp_path, content)
+    with load_trace([written(tmp_path, content, "log.SWF")], nodes=NODES) as trace:
+        assert trace.formats[0][1] == "Standard Workload Format"
+
+
+def test_an_swf_log_whose_columns_are_given_by_number_is_split_at_white_space(tmp_path):
+    file = written(tmp_path, extended_swf("7,7,7,7,7", "8,8,8,8,8"), "log.swf")
+
+    with load_trace([file], nodes=NODES, columns=["arrival=2", "cpu=5"]) as trace:
+        assert (trace.span_ns, overview(trace).requests["cpu"]) == (10 * SECOND, 3)
+
+
 @pytest.mark.parametrize("summary", ["", swf_row(1, 30, 1)])
 def test_the_partial_executions_of_an_swf_job_count_once(tmp_path, summary):
     parts = swf_row(1, 10, 1, status=2) + swf_row(1, 20, 1, status=3, submit=-1)

@@ -74,6 +74,33 @@ def test_a_row_that_contains_the_numbers_of_columns_is_no_header(tmp_path, row):
     assert [(pod[1], pod[4]) for pod in pods] == [(0, 4), (20, 3), (30, 2)]
 
 
+@pytest.mark.parametrize(
+    ("content", "delimiter"),
+    [
+        ("0 1 7,7,7\n10 2 8,8\n", "white space"),
+        ("0 1 {7,7,7}\n10 2 {8,8,8}\n", "white space"),
+        ("0;1;a,b\n10;2;c\n", "semicolons"),
+        ("2026-01-01 00:00:00,1,x\n2026-01-01 00:00:10,2\n", "commas"),
+    ],
+)
+def test_without_a_header_the_delimiter_is_one_that_all_rows_have_alike(
+    tmp_path, content, delimiter
+):
+    pods, notes = read(tmp_path, content, columns=["arrival=1", "cpu=2"])
+
+    assert [(pod[1], pod[4]) for pod in pods] == [(0, 1), (10, 2)]
+    assert f"cells are split at {delimiter}" in notes
+
+
+def test_the_only_delimiter_of_a_table_is_no_guess(tmp_path):
+    assert not read(tmp_path, "0, 9, 4\n", columns=["arrival=1", "duration=2", "cpu=3"])[1]
+
+
+def test_a_row_that_is_too_short_for_a_format_is_not_split_at_its_list(tmp_path):
+    with pytest.raises(TraceError, match="3 fields separated by ' '"):
+        read(tmp_path, "1 2 {7,7,7,7,7}\n", trace_format="swf")
+
+
 def test_a_number_beyond_the_last_column_is_a_name(tmp_path):
     pods, _ = read(tmp_path, "arrival,2025,2026\n0,1,2\n", columns=["cpu=2026"])
 

@@ -185,7 +185,7 @@ class Formats:
     def without_header(self, cells: Sequence[str], delimiter: str, file: str) -> Match | None:
         """Return how a table is read that has this row, if a built-in layout recognizes it."""
         if any(cells[_WIDEST:]):
-            return None
+            return self.extended_swf(cells, delimiter, file) if self.family == "swf" else None
         row = ",".join(map(_plain_cell, cells[:_WIDEST]))
         for layout in self._candidates():
             # Any table of 18 numbers would pass for the Standard Workload Format.
@@ -197,6 +197,18 @@ class Formats:
             if 0 < width <= len(cells) and re.fullmatch(f"(?:{layout.pattern}),*", row):
                 return self.adapted(layout, layout.header)
         return None
+
+    def is_swf(self, file: str) -> bool:
+        """Return whether ``--format`` or its name says that a file is SWF."""
+        return self.family == "swf" or (not self.family and ".swf" in Path(file.lower()).suffixes)
+
+    def extended_swf(self, cells: Sequence[str], delimiter: str, file: str) -> Match | None:
+        """Return the layout of SWF if a row begins with its fields, whatever follows them."""
+        # Any wide table of numbers would pass, but hardly a log knows all fields of a job.
+        if not delimiter.isspace() or not (self.is_swf(file) or "-1" in cells[:_WIDEST]):
+            return None
+        match = self.without_header(cells[:_WIDEST], delimiter, file)
+        return match if match and match[1].family == "swf" else None
 
     def by_width(self, width: int, file: str) -> Match | None:
         """Return how the user wants a table without a header to be read that is so wide.

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, pairwise
 from typing import Final
 
+from kactors.bench.notices import omission
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import Notes, TraceError
 from kactors.bench.traces.readers.converters import Row
@@ -15,7 +16,15 @@ from kactors.bench.traces.readers.refusals import unknown_table
 from kactors.bench.traces.readers.sacct_lines import SacctLines
 from kactors.bench.traces.readers.totals import Totals
 
-_DELIMITERS: Final = (",", ";", "\t", "|", " ")
+_DELIMITERS: Final = {
+    ",": "commas",
+    ";": "semicolons",
+    "\t": "tabs",
+    "|": "vertical bars",
+    " ": "white space",
+}
+#: Delimiters that are part of a value: those in a list of nodes, and the space before a time.
+_WITHIN_VALUE: Final = re.compile(r"\{[^{}]*\}|\[[^][]*\]|(?<=[-/.]\d\d) (?=\d\d?:\d\d)")
 #: The layout is looked for in this many lines that are no comments, and this many in all.
 _HEADER_LINES: Final = 50
 _HEAD_LINES: Final = 2000
@@ -59,7 +68,7 @@ class Table:
             )
         self._start, self._delimiter, (self.names, self.layout) = table_start
         self.line = self._start + 1
-        self._has_semicolon_comments = self.layout.family == "swf"
+        self._is_swf = self.layout.family == "swf"
         for line, above in enumerate(self.head[: self._start], 1):
             if above.strip("\n\t ,;") and not (above.startswith("sep=") or self._is_remark(above)):
                 notes.rows.read += 1
@@ -76,11 +85,13 @@ class Table:
         """Say how the first row, if there is one, differs from the format that was asked for."""
         for line, text in enumerate(self.head, 1):
             if text.strip() and not _COMMENT.match(text):
-                width, delimiter = max((len(_split(text, it)), it) for it in _DELIMITERS)
+                delimiters = self._regular_delimiters(line - 1) or _DELIMITERS
+                width, delimiter = max((len(_split(text, it)), it) for it in delimiters)
                 shape = f"{width} fields separated by {delimiter!r}" if width > 1 else "one field"
                 raise TraceError(
                     f"{file}:{line}: this line has {shape}, but {expected}: correct the file, or "
-                    "name its columns instead, as in --column arrival=2 --column cpu=5"
+                    "leave out --format and name its columns, as in --column arrival=2 --column "
+                    "cpu=5"
                 )
 
     def _find_layout(self, file: str, formats: Formats) -> tuple[int, str, Match] | None:
@@ -116,12 +127,45 @@ class Table:
                 self._header = [normal_name(cell) for cell in row]
                 self._spellings = dict(zip(match[0], map(str.strip, row), strict=True))
                 return index, delimiter, match
-        for index, text in numbered:
-            for delimiter in _DELIMITERS:
-                width = len(_split(text, delimiter))
-                if width > 1 and (match := formats.by_width(width, file)):
-                    return index, delimiter, match
+        for index, _ in numbered:
+            if table_start := self._begin_without_header(index, file, formats):
+                return table_start
         return None
+
+    def _begin_without_header(
+        self, index: int, file: str, formats: Formats
+    ) -> tuple[int, str, Match] | None:
+        """Return what `_find_layout` does, if a table without a header can begin in a line."""
+        text = self.head[index]
+        likely = [" "] if formats.is_swf(file) else []
+        likely += self._regular_delimiters(index)
+        for delimiter in dict.fromkeys([*likely, *_DELIMITERS]):
+            row = _split(text, delimiter)
+            if len(row) < 2:
+                continue
+            match, swf = (
+                formats.by_width(len(row), file),
+                formats.extended_swf(row, delimiter, file),
+            )
+            # Options that name no request only add to the format, and do not describe a table.
+            if swf and not (match and any(map(cells.resource_name, match[1].columns))):
+                return self._first_row(index, len(swf[0]), delimiter), delimiter, swf
+            if match:
+                if any(other in cell.strip() for cell in row for other in _DELIMITERS):
+                    note = f"there is no header, and cells are split at {_DELIMITERS[delimiter]}"
+                    self._notes.assume("delimiter", note)
+                return index, delimiter, match
+        return None
+
+    def _regular_delimiters(self, start: int) -> list[str]:
+        """Return the delimiters that split all rows from an index on into equally many cells."""
+        rows = [
+            _WITHIN_VALUE.sub("_", text)
+            for text in self.head[start:]
+            if text.strip() and not (_COMMENT.match(text) or _MARKED.match(text))
+        ]
+        widths = {it: {len(_split(row, it)) for row in rows} for it in _DELIMITERS}
+        return [it for it, found in widths.items() if len(found) == 1 and found != {1}]
 
     def _first_row(self, recognized: int, width: int, delimiter: str) -> int:
         """Return the index of the first row, which need not be the one that was recognized."""
@@ -138,7 +182,7 @@ class Table:
         return recognized
 
     def _is_remark(self, text: str) -> bool:
-        return self._has_semicolon_comments and text.lstrip().startswith(";")
+        return self._is_swf and text.lstrip().startswith(";")
 
     def _is_at_header(self) -> bool:
         return bool(self._header) and self.line == self._start + 1
@@ -233,6 +277,10 @@ class Table:
                 self._count_comment()
                 continue
             notes.rows.read += 1
+            if self._is_swf and self._delimiter.isspace() and any(texts[len(names) :]):
+                text = f"the fields after the first {len(names)} are ignored"
+                notes.add(omission("extra-fields", text), self.line)
+                del texts[len(names) :]
             named = dict(zip(names, texts, strict=False))
             if totals.are_in(named):
                 notes.skip("totals", "a row of totals was ignored", self.line)
