@@ -110,6 +110,17 @@ def test_swf_jobs_have_their_allocated_processors_or_else_the_requested_ones(tmp
     assert "a row without run_time was ignored (line 3)" in notes
 
 
+@pytest.mark.parametrize("column", ["user", "12"])
+def test_a_column_that_swf_lacks_is_refused_with_those_that_it_has(tmp_path, column):
+    with pytest.raises(TraceError, match=r"called job_number, .* user_id, .* and think_time$"):
+        read(tmp_path, swf_row(1), columns=[f"team={column}"])
+
+
+def test_the_user_of_swf_is_listed_with_the_ignored_columns_unless_it_is_the_team(tmp_path):
+    assert "only to recognize repeated jobs: user_id" in read(tmp_path, swf_row(1))[1]
+    assert "jobs: user_id" not in read(tmp_path, swf_row(1), columns=["team=user_id"])[1]
+
+
 def extended_swf(*extras):
     """Return a log in which the jobs have further fields, and 1, 2 or more cores."""
     rows = (swf_row(job, allocated=job, submit=10 * job) for job in range(1, len(extras) + 1))

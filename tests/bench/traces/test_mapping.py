@@ -251,7 +251,7 @@ def test_a_trace_in_which_no_pod_requests_anything_is_refused(tmp_path, content)
         ({"columns": ["duration=a:per-job"]}, "cannot be per-job"),
         ({"columns": ["cpu=cpu", "cpu=b"]}, "given twice"),
         ({"columns": ["memory=typo"]}, "no file of pods has this column"),
-        ({"columns": ["ignore=typo"]}, "no file has typo"),
+        ({"columns": ["ignore=typo"]}, "no file has typo.* are called arrival and cpu$"),
         ({"trace_format": "sfw"}, "no such format or file: write one of .*swf"),
         ({"trace_format": "helios"}, "no file has this format"),
     ],

@@ -28,6 +28,7 @@ from kactors.bench.traces.readers.mapping import (
     read_mappings,
 )
 from kactors.bench.traces.readers.sacct import is_sacct_header
+from kactors.plain_text import listed
 
 _PLAIN: Final = Layout(title="CSV")
 #: No built-in layout without a header has more columns.
@@ -75,6 +76,8 @@ class Formats:
         self._ignore: list[str] = []
         # What the user has asked for, and no file has needed so far.
         self._unused: dict[object, str] = {}
+        # The columns of the tables so far, by the title of their layout.
+        self._columns: dict[str, list[str]] = {}
         if trace_format is not None:
             self._choose(trace_format)
         for text in columns:
@@ -272,6 +275,7 @@ class Formats:
         if match is None:
             return
         names, layout = match
+        self._columns.setdefault(layout.title, []).extend(names)
         for field, column in (self._of_nodes if layout.nodes else self._of_pods).items():
             if {*column.names} & {*layout.columns.get(field, Column(())).names}:
                 self._unused.pop((field, column), None)
@@ -297,6 +301,13 @@ class Formats:
     def unused(self) -> list[str]:
         """Return a sentence on each option that no file has needed so far."""
         return list(self._unused.values())
+
+    def columns(self) -> list[str]:
+        """Return a sentence on the columns of each kind of table so far."""
+        return [
+            f"The columns ({title}) are called {listed(filter(None, names), len(names))}"
+            for title, names in self._columns.items()
+        ]
 
 
 def matches(text: str, patterns: Sequence[str]) -> bool:

@@ -80,7 +80,8 @@ class Reading(ExitStack):
     def rest(self) -> Iterator[Entry]:
         """Yield the events that are known only after the last file."""
         if unused := self._formats.unused():
-            raise TraceError(f"{unused[0]}: correct the option, or leave it out")
+            problem = f"{unused[0]}: correct the option, or leave it out"
+            raise TraceError(". ".join([problem, *self._formats.columns()]))
         for file, converter, rows in self._converters.values():
             with _located(file):
                 for row in converter.rest():
@@ -127,7 +128,7 @@ class Reading(ExitStack):
         try:
             converter = self._converter((table.names, layout), table.head, file, notes, rows)
             ignored = {name: table.spelling(name) for name in check_columns(table.names, layout)}
-            for note in notes_on_ignored(ignored, layout):
+            for note in notes_on_ignored(ignored, table.names, layout):
                 notes.add(note)
             for given in table:
                 for row in converter.rows(given, table.line):

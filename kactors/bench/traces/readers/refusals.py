@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+import attrs
+
 from kactors.bench.notices import omission
 from kactors.bench.traces.events import GPU
 from kactors.bench.traces.readers.formats import matches
@@ -104,15 +106,21 @@ def check_columns(names: Sequence[str], layout: Layout) -> list[str]:
     return ignored
 
 
-def notes_on_ignored(ignored: Mapping[str, str], layout: Layout) -> Iterator[Notice]:
+def notes_on_ignored(
+    ignored: Mapping[str, str], names: Sequence[str], layout: Layout
+) -> Iterator[Notice]:
     """Yield the warnings about ignored columns, given with their spellings in the file."""
     shown, more = [*ignored.values()][:_IGNORED_SHOWN], len(ignored) - _IGNORED_SHOWN
     topic = f"columns-{'+'.join(sorted(ignored))}"
+    text = ", ".join(ignored.values())
     # In a table of the user's own, any column may be the one that matters.
     if more > 1 and layout.family:
-        yield omission(topic, f"these columns are ignored: {', '.join(shown)} and {more} more")
-    elif ignored:
-        yield omission(topic, f"these columns are ignored: {', '.join(ignored.values())}")
+        text = f"{', '.join(shown)} and {more} more"
+    meant = {*attrs.evolve(layout, identity=()).used()}
+    if only_identity := [name for name in names if name in {*layout.identity} - meant]:
+        text += f"; used only to recognize repeated jobs: {', '.join(only_identity)}"
+    if ignored:
+        yield omission(topic, f"these columns are ignored: {text}")
     fields = layout.columns.keys()
     if layout.family or layout.nodes or "arrival" not in fields or fields & {"scheduled", "wait"}:
         return
