@@ -7,6 +7,7 @@ from typing import Final
 from kactors.api.objects import replaced
 from kactors.bench.notices import doubt
 from kactors.bench.traces.events import (
+    GPU,
     NODES_MAX,
     WHOLE_GANG,
     Amounts,
@@ -56,6 +57,9 @@ class Window:
         # The pods of the gangs that may consist of several submissions.
         self._gangs: Counter[tuple[str, str]] = Counter()
         self._left_out: Counter[tuple[str, str]] = Counter()
+        # The numbers of the first and the last pod of each gang that a limit of pods may cut.
+        self._ranges: dict[tuple[str, str], tuple[int, int]] = {}
+        self._pods_seen = 0
 
     def cut(self, entries: Iterable[Entry], source: Iterable[Entry] = ()) -> Iterator[Entry]:
         """Yield and count the entries within the window; they are sorted by time, from 0 on.
@@ -84,14 +88,38 @@ class Window:
                 yield entry
                 continue
             room = self._most_pods - self._pods if self._most_pods else entry.replicas
-            left_out, gang = max(entry.replicas - room, 0), _named_gang(entry.arrival)
-            if left_out and entry.arrival.gang_size and (room or gang in self._gangs):
-                self._left_out[gang or ("", entry.arrival.pod["metadata"]["name"])] += left_out
+            left_out = max(entry.replicas - room, 0)
+            if self._most_pods and entry.arrival.gang_size:
+                self._follow_gang(entry, left_out)
+            self._pods_seen += entry.replicas
             if room:
                 self._count(entry, entry.replicas - left_out)
                 yield entry._replace(left_out=left_out)
             else:
                 self.rows_beyond += entry.rows
+
+    def _follow_gang(self, members: Submission, left_out: int) -> None:
+        """Record where the pods of a gang are, and how many of them the limit cuts off."""
+        gang = _named_gang(members.arrival)
+        key = gang or ("", members.arrival.pod["metadata"]["name"])
+        is_cut = bool(left_out) and (left_out < members.replicas or gang in self._gangs)
+        if is_cut:
+            self._left_out[key] += left_out
+        if gang or is_cut:
+            first = self._ranges[key][0] if key in self._ranges else self._pods_seen + 1
+            self._ranges[key] = first, self._pods_seen + members.replicas
+
+    def _nearest_limits(self) -> str:
+        """Return the nearest numbers of pods below and above the limit that cut no gang."""
+        below = above = 0
+        # The ranges are in the order of their first pods, and those that overlap count as one.
+        for first, last in self._ranges.values():
+            if first > max(above, self._pods):
+                break
+            if first > above:
+                below = first - 1
+            above = max(above, last)
+        return f"{below} or {above}" if below else str(above)
 
     def _count(self, submission: Submission, pods: int) -> None:
         arrival, largest = submission.arrival, next(submission.pods())
@@ -125,17 +153,18 @@ class Window:
                 text = f"pods request {name}, which no node has, so they are never scheduled"
                 yield doubt(f"no-node-has-{name}", text)
             elif most > self._offered[name]:
+                field = "gpu" if name == GPU else name
                 yield doubt(
                     f"too-much-{name}",
                     f"some pods request more {name} than any node has, so they are never "
-                    "scheduled: use larger nodes, or mark the totals of jobs as in --column "
-                    "gpu=COLUMN:per-job",
+                    "scheduled: use larger nodes, or give the unit of a table's column and mark "
+                    f"the totals of jobs, as in --column {field}=COLUMN[:UNIT]:per-job",
                 )
         for (_, name), count in self._left_out.most_common(_CUT_GANGS_SHOWN):
             yield doubt(
                 "cut-gang",
                 f"--pods leaves out {count:,} of the pods of the gang {name}: "
-                "choose another number",
+                f"--pods {self._nearest_limits()} cuts no gang",
             )
 
     def _events(self, entries: Iterable[Entry]) -> Iterator[Event]:

@@ -305,6 +305,13 @@ def test_a_job_that_no_node_can_hold_is_reported_and_can_be_divided(tmp_path):
     assert pods == [(f"a-{number}", 0, 9, None, 0, 0, 2) for number in range(2)]
 
 
+@pytest.mark.parametrize(("field", "amount"), [("cpu", "8"), ("memory", "32Gi"), ("gpu", "4")])
+def test_the_hint_for_a_job_that_is_too_large_names_its_resource(tmp_path, field, amount):
+    _, notes = read(tmp_path, f"duration,{field}\n9,{amount}\n")
+
+    assert notes.endswith(f"--column {field}=COLUMN[:UNIT]:per-job")
+
+
 @pytest.mark.parametrize(
     "change",
     [
@@ -318,6 +325,23 @@ def test_a_file_without_a_header_is_recognized_after_other_programs_saved_it(tmp
     files = SAMPLES["google-2011"].files
 
     assert read(tmp_path, change(files[0]), *files[1:])[0] == read(tmp_path, *files)[0]
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_the_warning_about_a_cut_gang_names_the_nearest_limits_that_cut_none(tmp_path, seed):
+    random, text, gangs = stream(seed, "gangs"), "arrival,duration,cpu,workers,gang\n", []
+    for row in range(10):
+        workers, name = 1 + random.below(3), random.choice(["", f"g{row // 3}", f"g{row // 4}"])
+        text += f"{row},1,1,{workers},{name}\n"
+        gangs += [name or row] * workers
+    clean = [pods for pods in range(len(gangs) + 1) if not {*gangs[:pods]} & {*gangs[pods:]}]
+
+    for pods in range(1, len(gangs) + 1):
+        _, notes = read(tmp_path, text, pods=pods, columns=["workers=workers"])
+
+        below, above = max(it for it in clean if it <= pods), min(it for it in clean if it >= pods)
+        limits = f"{below} or {above}" if below else above
+        assert (f"--pods {limits} cuts no gang" in notes) == (pods not in clean)
 
 
 def test_a_gang_that_is_cut_by_the_limit_of_pods_is_smaller(tmp_path):
