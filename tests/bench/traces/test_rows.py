@@ -251,6 +251,12 @@ def test_the_name_of_a_team_that_is_cut_off_is_a_warning(tmp_path, column, width
     assert ("count as one: run sacct with --parsable2" in notes) == is_cut_off
 
 
+def test_the_name_of_a_team_between_bars_is_whole(tmp_path):
+    _, notes = read(tmp_path, f"JobID|Submit|Elapsed|NCPUS|Account\n1|{AT}|01:00|1|c++\n")
+
+    assert "cut it off" not in notes
+
+
 def test_an_id_that_is_cut_off_is_refused_only_for_a_job_that_ran(tmp_path):
     def text(start):
         jobs = [(1, AT, AT, "01:00", 4), ("1234567_[1-500,700-900]", AT, start, "00:00", 1)]

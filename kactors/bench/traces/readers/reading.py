@@ -124,6 +124,7 @@ class Reading(ExitStack):
             self._priorities,
             decimal_comma=table.decimal_comma,
             day_first=table.day_first,
+            is_spaced=table.is_spaced,
         )
         try:
             converter = self._converter((table.names, layout), table.head, file, notes, rows)

@@ -67,7 +67,7 @@ class Rows:
 
     Args:
         priorities: the priorities for names in the priority column, in lowercase.
-        decimal_comma, day_first: how the file writes numbers and dates.
+        decimal_comma, day_first, is_spaced: how the file writes numbers, dates and columns.
 
     Attributes:
         priority_names: the keys of ``priorities`` that rows have had.
@@ -81,7 +81,9 @@ class Rows:
         *,
         decimal_comma: bool = False,
         day_first: bool | None = None,
+        is_spaced: bool = False,
     ) -> None:
+        self._may_be_cut_off = is_spaced and layout.family == "sacct"
         self._day_first = day_first
         self._layout = layout
         self._notes = notes
@@ -386,7 +388,7 @@ class Rows:
         requests, share = self._requests(count or 1)
         labels, namespace = self._read("labels", cells.labels), row.get("namespace", "default")
         pod = make_pod(name, self._spec(requests), namespace=namespace, labels=labels, gang=gang)
-        if self._layout.family == "sacct" and row.get("team", "").endswith("+"):
+        if self._may_be_cut_off and row.get("team", "").endswith("+"):
             self._row_notes.append(_SHORTENED_TEAM)
         if count == 0:
             self._skip("no-replicas", "a row with 0 replicas was ignored")

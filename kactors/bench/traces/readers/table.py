@@ -44,6 +44,7 @@ class Table:
         head: the first lines.
         names, layout: the columns, and their meaning.
         line: the line that is being read.
+        is_spaced: whether spaces separate the columns, which may then have fixed widths.
 
     Raises:
         TraceError: the text has no known layout.
@@ -74,6 +75,7 @@ class Table:
                 notes.rows.read += 1
                 notes.skip("above-header", "a line above the header was ignored", line)
         self.decimal_comma = self._delimiter == ";"
+        self.is_spaced = self._delimiter == " "
         rows = (text for text in self.head[self._start :] if not _MARKED.match(text))
         self.day_first = cells.day_comes_first(" ".join(rows))
 
