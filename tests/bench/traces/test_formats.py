@@ -124,7 +124,7 @@ def test_the_user_of_swf_is_listed_with_the_ignored_columns_unless_it_is_the_tea
 def extended_swf(*extras):
     """Return a log in which the jobs have further fields, and 1, 2 or more cores."""
     rows = (swf_row(job, allocated=job, submit=10 * job) for job in range(1, len(extras) + 1))
-    return "; a remark\n" + "".join(
+    return "; Note: time, memory, cpu\n" + "".join(
         f"{row[:-1]} {extra}\n" for row, extra in zip(rows, extras, strict=True)
     )
 

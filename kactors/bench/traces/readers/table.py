@@ -104,6 +104,8 @@ class Table:
         numbered = [pair for pair in enumerate(self.head) if not _COMMENT.match(pair[1])]
         numbered.sort(key=lambda pair: pair[1].startswith("#"))
         comments = [pair for pair in enumerate(self.head) if _COMMENT.match(pair[1])]
+        if any(formats.extended_swf(_split(text, " "), " ", file) for _, text in numbered):
+            comments = [pair for pair in comments if pair[1].startswith("#")]  # not SWF's remarks
         numbered += comments[:_HEADER_LINES]
         for index, text in numbered:
             headers = []
