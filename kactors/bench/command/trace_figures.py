@@ -6,30 +6,24 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from itertools import chain, groupby
-from math import comb
 from statistics import fmean, stdev
 from typing import Final, NamedTuple
 
 from kactors.bench.traces.cells import is_in_bytes
-from kactors.bench.traces.events import SECOND
-from kactors.bench.traces.results.comparing import COMPARED, EXECUTABLE_COST, Comparison, Result
-from kactors.bench.traces.results.job_classes import STARVING_FACTOR
+from kactors.bench.traces.results.comparing import EXECUTABLE_COST, Comparison, Result
 from kactors.bench.traces.results.job_figures import OTHER_CAUSES
 from kactors.bench.traces.results.meter import PodRecord
 from kactors.bench.traces.results.summaries import PERCENTILES
-from kactors.plain_text import counted, listed
+from kactors.plain_text import counted
 
 #: Tables show this many priorities, the highest ones; JSON and CSV have all.
-_PRIORITIES_SHOWN: Final = 8
+PRIORITIES_SHOWN: Final = 8
 #: The same for the largest causes of waiting.
 _CAUSES_SHOWN: Final = 6
 #: The same for the largest teams, priorities, and starving classes of jobs.
-_CLASSES_SHOWN: Final = 8
-#: A replay that lasts this many times as long as its arrivals mostly shows a cluster that empties.
-_TAIL_FACTOR: Final = 20
+CLASSES_SHOWN: Final = 8
 #: The field of a pod that becomes one column for each resource.
 _SIZE: Final = PodRecord._fields.index("requests")
-_TIES: Final = {"random": "a random one", "first": "the first one"}
 _STATISTICS: Final = ("mean", *(f"p{percent}" for percent in PERCENTILES), "max")
 _TIME_UNITS: Final = ((86400, "d"), (3600, "h"), (60, "min"), (1, "s"), (1e-3, "ms"), (1e-6, "µs"))
 
@@ -86,21 +80,21 @@ def _of_jobs(jobs: Result, causes: Sequence[str], *, brief: bool) -> _Figures:
         yield Figure("jobs waited for", name, "share"), share
 
 
-def _starving(jobs: Result) -> list[str]:
+def starving_classes(jobs: Result) -> list[str]:
     """Return the names of the classes that starve, those with the most jobs first."""
     classes = sorted(jobs["classes"], key=lambda it: -it["arrived"])
     return [it["name"] for it in classes if it["starves"]]
 
 
-def _shown_classes(comparison: Comparison) -> list[str]:
+def shown_classes(comparison: Comparison) -> list[str]:
     """Return the names of the classes of jobs that tables show: the largest, and the starving."""
     jobs = [result["jobs"] for outcome in comparison.outcomes for result in outcome.results]
-    starving = {name for figures in jobs for name in _starving(figures)[:_CLASSES_SHOWN]}
+    starving = {name for figures in jobs for name in starving_classes(figures)[:CLASSES_SHOWN]}
     fullest: Result = max(jobs, key=lambda figures: figures["arrived"], default={"classes": []})
     names: list[str] = []
     for kind, members in groupby(fullest["classes"], lambda it: it["by"]):
         sizes = Counter({it["name"]: it["arrived"] for it in members})
-        largest = dict(sizes.most_common(None if kind == "size" else _CLASSES_SHOWN))
+        largest = dict(sizes.most_common(None if kind == "size" else CLASSES_SHOWN))
         names += [
             name for name in sizes if len(sizes) > 1 and (name in largest or name in starving)
         ]
@@ -156,7 +150,7 @@ def _of_workload(
         yield Figure(section, statistic, "s"), _statistic(result["waiting_s"], statistic)
     groups = result["priorities"]
     if brief:
-        groups = groups[:_PRIORITIES_SHOWN] if len(groups) > 1 else ()
+        groups = groups[:PRIORITIES_SHOWN] if len(groups) > 1 else ()
     for group in groups:
         section, waits = f"priority {group['priority']}", group["waiting_s"]
         yield Figure(section, "pods scheduled"), waits["count"]
@@ -190,7 +184,7 @@ def _of_policy(result: Result, *, brief: bool) -> _Figures:
 def figure_table(comparison: Comparison, *, brief: bool) -> dict[Figure, list[list[float]]]:
     """Return each figure with the values of the rounds, for each policy."""
     table: dict[Figure, list[list[float]]] = {}
-    causes, classes = _causes(comparison, brief=brief), _shown_classes(comparison)
+    causes, classes = _causes(comparison, brief=brief), shown_classes(comparison)
     for column, outcome in enumerate(comparison.outcomes):
         for result in outcome.results:
             for figure, value in chain(
@@ -259,133 +253,6 @@ def column_names(comparison: Comparison) -> list[str]:
     ]
 
 
-def _on_window(comparison: Comparison, results: Sequence[Result]) -> Iterator[str]:
-    trace = comparison.trace
-    if comparison.inflation:
-        yield f"The window is the rise of the demand from 0 to {comparison.inflation.percent:g} %."
-        if comparison.overview().has_recorded_waits:
-            yield "The recorded waits cannot be compared, because --inflate replaces all times."
-        return
-    ends = dict.fromkeys(_end_of_window(result, trace.until_ns) for result in results)
-    yield f"Means and rates cover the window from the first arrival to {' or '.join(ends)}."
-    if comparison.overview().has_recorded_waits and trace.speedup != 1:
-        yield (
-            "The recorded waits cannot be compared with the simulated ones, because "
-            f"--speedup {trace.speedup:g} changes the load."
-        )
-    elif comparison.overview().has_recorded_waits and trace.is_batch:
-        yield (
-            "The replay has no reservations (backfill), fair share or limits of users, so small "
-            "jobs overtake wide ones, which may wait much longer than recorded."
-        )
-    unfinished = {result["pods"]["running"] + result["pods"]["pending"] for result in results}
-    if any(unfinished):
-        yield (
-            "The makespan is not that of the whole workload: it leaves out "
-            f"{'up to ' * (len(unfinished) > 1)}{counted(max(unfinished), 'unfinished pod')}."
-        )
-    if any(result["jobs"]["never_started"] for result in results):
-        yield "Jobs that never started count only in what jobs waited for, and not in the waits."
-
-
-def _end_of_window(result: Result, until_ns: int | None) -> str:
-    if not result["complete"]:
-        return "the interrupt"
-    if until_ns is not None and result["window_s"] == until_ns / SECOND:
-        return "--until"
-    if result["pods"]["running"] or result["pods"]["pending"]:
-        return "the last arrival, start or end of a pod"
-    return "the end of the last pod"
-
-
-def _on_queues(comparison: Comparison) -> Iterator[str]:
-    names: dict[str, list[str]] = {}
-    for outcome in comparison.outcomes:
-        if queue := outcome.results[0]["queue"]:
-            order = "priority" if queue["sort"] == "PrioritySort" else queue["sort"]
-            rule = f"whenever they might fit, in the order of backoff, {order} and last attempt"
-        else:
-            rule = "by the executable's own rules"
-        names.setdefault(rule, []).append(outcome.name)
-    for rule, users in names.items():
-        yield f"Waiting pods were tried {rule}: {', '.join(users)}."
-
-
-def _on_ranking(comparison: Comparison) -> Iterator[str]:
-    if (ranking := comparison.ranking) is None:
-        return
-    yield (
-        f"A difference is firm if it survives {counted(ranking.shifts, 'further replay')} with "
-        f"arrivals shifted by up to {figure_text(ranking.shift_s, 's')}, and the better figure "
-        "covers at least as many jobs; otherwise it is a tie:"
-    )
-    for figure, pairs in groupby(ranking.pairs, lambda pair: pair.figure):
-        texts = []
-        for pair in pairs:
-            first, second = sorted(pair.names, key=lambda name: name != pair.leader)
-            if pair.verdict == "firm":
-                texts.append(f"{first} is firmly better than {second}")
-            elif pair.verdict == "open":
-                texts.append(f"{first} and {second} are not fully compared")
-        rest = "; the rest are ties" * (len(texts) < comb(len(comparison.outcomes), 2))
-        yield f"  {COMPARED[figure][0]}: {'; '.join(texts) + rest if texts else 'a tie'}"
-
-
-def _on_classes(comparison: Comparison) -> Iterator[str]:
-    for outcome in comparison.outcomes:
-        if starving := _starving(outcome.results[0]["jobs"]):
-            yield (
-                f"Under {outcome.name}, these jobs starve, as most of them can never start, or "
-                f"their mean or median wait is at least {STARVING_FACTOR} times that of the "
-                f"others: {listed(starving, _CLASSES_SHOWN)}."
-            )
-    shown = _shown_classes(comparison)
-    classes = [
-        it for outcome in comparison.outcomes for it in outcome.results[0]["jobs"]["classes"]
-    ]
-    kinds = {it["by"] for it in classes if it["name"] in shown}
-    if any(it["by"] in kinds and it["name"] not in shown for it in classes):
-        yield "Smaller teams or priorities are left out of the classes; --json and --csv have all."
-
-
-def remarks(comparison: Comparison) -> Iterator[str]:
-    """Yield what a table leaves out: its conditions, further priorities, and comparisons."""
-    results = [outcome.results[0] for outcome in comparison.outcomes]
-    yield from _on_ranking(comparison)
-    if not comparison.inflation:
-        yield from _on_classes(comparison)
-    if results:
-        yield from _on_window(comparison, results)
-    if (rounds := max((len(it.rounds) for it in comparison.outcomes), default=0)) > 1:
-        seeds = f"{comparison.seed} to {comparison.seed + rounds - 1}"
-        yield f"Figures are the mean ± the standard deviation over the seeds {seeds}."
-    for rule, meaning in _TIES.items():
-        if names := [it.name for it in comparison.outcomes if it.results[0]["ties"] == rule]:
-            yield f"Of equally good nodes, {meaning} was chosen by: {', '.join(names)}."
-    yield from _on_queues(comparison)
-    if len({outcome.is_executable for outcome in comparison.outcomes}) > 1:
-        yield (
-            'The figures under "scheduler" are those of kactors\' algorithm without an API server, '
-            "and cannot be compared with an executable's."
-        )
-    priorities = max((len(result["priorities"]) for result in results), default=0)
-    if priorities > _PRIORITIES_SHOWN and not comparison.inflation:
-        yield f"These are the highest {_PRIORITIES_SHOWN} priorities; --json and --csv have all."
-    busy_s = comparison.trace.span_ns / SECOND
-    end_s = max((result["window_s"] for result in results), default=0.0)
-    if 0 < _TAIL_FACTOR * busy_s < end_s and comparison.trace.until_ns is None:
-        yield (
-            f"Pods arrive for about {figure_text(busy_s, 's')}, but means and plots cover "
-            f"{figure_text(end_s, 's')}; --until stops the replay earlier."
-        )
-    for outcome in comparison.outcomes:
-        if cost := comparison.relative_cost(outcome):
-            yield f"CPU time of {outcome.name}, compared with {cost[0]}: {cost[1]}"
-        if comparison.baseline:
-            for change in [*map(str, comparison.changes(outcome))] or ["not measured"]:
-                yield f"{outcome.name}, compared with earlier: {change}"
-
-
 def workload_text(comparison: Comparison) -> str:
     """Return the size of the workload."""
     trace = comparison.trace
@@ -409,7 +276,7 @@ def as_text(comparison: Comparison) -> str:
         for label, *texts in rows
     ]
     title = f"{comparison.trace.title}: {workload_text(comparison)}"
-    return "\n".join([title, "", *lines, "", *remarks(comparison)]).rstrip()
+    return "\n".join([title, "", *lines])
 
 
 def as_csv(comparison: Comparison) -> str:

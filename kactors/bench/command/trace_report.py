@@ -23,9 +23,9 @@ from kactors.bench.command.trace_figures import (
     cell_text,
     column_names,
     figure_table,
-    remarks,
     workload_text,
 )
+from kactors.bench.command.trace_remarks import remarks
 from kactors.bench.traces.gpu_sharing import GPU_MILLI
 from kactors.bench.traces.results.comparing import Comparison
 from kactors.evidence.verdict import Judgement

@@ -45,6 +45,7 @@ def compare_on_trace(options: BenchOptions) -> Judgement:
         BenchError: the trace, a policy or the baseline is invalid.
     """
     from kactors.bench.command.trace_figures import PodTable, as_text
+    from kactors.bench.command.trace_remarks import remarks
     from kactors.bench.traces.simulation.policies import read_policies
 
     session = Session(options)
@@ -78,7 +79,9 @@ def compare_on_trace(options: BenchOptions) -> Judgement:
         kept = len(comparison.outcomes[0].results) if comparison.outcomes else 0
         write_text(pods.text_before(options.seed + kept), options.pods_csv_file)
         if not options.takes_stdout:
-            options.display.show(as_text(comparison))
+            options.display.show(
+                "\n".join([as_text(comparison), "", *remarks(comparison)]).rstrip()
+            )
         session.warn(comparison.warnings())
         if options.fail_on_regression:
             session.findings += [
