@@ -134,6 +134,69 @@ def test_a_class_that_starves_does_not_hide_another():
     assert [name for name in starving() if "team" in name] == ["team b", "team c"]
 
 
+def test_the_table_has_the_median_by_which_a_class_starves():
+    rows = "a,0,2h,8,8\nb,1,9h,64,1\nc,2,1h,64,3\n"
+    Path("t.csv").write_text(f"team,arrival,duration,cpu,replicas\n{rows}")
+
+    output = " ".join(run(*OPTIONS).stdout.split())
+
+    assert "median of team b 2.00 h median without team b 0 s" in output
+    assert "their median wait is at least 10 times that of the others: team b." in output
+
+
+def test_the_table_has_the_waits_by_which_jobs_that_never_started_starve():
+    output = " ".join(run(*OPTIONS, "--until=50m").stdout.split())
+
+    assert "mean of 5 to 8 GPUs 50.0 min mean without 5 to 8 GPUs 0 s" in output
+    assert 'count under "jobs waited for" and "waits of starving classes"' in output
+
+
+@pytest.mark.parametrize(
+    ("rows", "notes"),
+    [
+        ("0,1h,1,2,4\n0,1h,1,8,1", ["starves; 1 of 1 never started"]),
+        ("0,20m,1,4,7\n0,1m,1,0,3", ["starves; 1 of 7 never started"]),
+        ("0,1h,1,2,4\n49m,1h,1,2,1\n0,1m,1,0,1", ["1 of 5 never started"]),
+    ],
+    ids=["none started", "some started", "no starvation"],
+)
+def test_the_plot_marks_starving_classes_and_jobs_that_never_started(rows, notes):
+    Path("t.csv").write_text(f"arrival,duration,cpu,gpu,replicas\n{rows}\n")
+
+    run(*OPTIONS, "--until=50m", "--report=r.html")
+
+    assert re.findall(r'class="note[^>]*>([^<]*)', Path("r.html").read_text()) == notes
+
+
+def test_columns_with_the_same_starving_classes_share_a_remark():
+    output = run(*OPTIONS, "--policy=default", "--policy=bin-packing").stdout
+
+    assert re.findall("Under (.*), these jobs starve", output) == ["default and bin-packing"]
+
+
+@pytest.mark.parametrize("seed", [0, 1])
+def test_a_class_that_starves_only_in_some_rounds_is_named_so(seed):
+    # The large job needs node-0, and the small one goes to either node.
+    Path("n.csv").write_text("node,cpu,gpu\nnode-0,8,8\nnode-1,8,1\n")
+    Path("t.csv").write_text("arrival,duration,cpu,gpu\n0,1h,1,1\n1,1h,1,8\n")
+    options = ("--trace=t.csv", "--trace=n.csv", f"--seed={seed}", "--rounds=8", "--report=r.html")
+
+    assert "these jobs starve in some rounds: 5 to 8 GPUs." in run(*options).stdout
+    assert ">starves in some rounds<" in Path("r.html").read_text()
+
+
+def test_teams_are_sorted_by_their_numbers():
+    Path("t.csv").write_text("team,arrival,duration,cpu\n22,0,1,1\n4,0,1,1\n1,0,1,1\n")
+
+    assert [name for name in classes() if "team" in name] == ["team 1", "team 4", "team 22"]
+
+
+def test_jobs_without_gpus_in_a_trace_without_cores_are_named_by_both():
+    Path("t.csv").write_text("arrival,duration,gpu\n0,1,1\n0,1,0\n")
+
+    assert [*classes()][:2] == ["no cores or GPUs", "1 GPU"]
+
+
 def test_the_output_stays_short_if_many_teams_starve():
     rows = "".join(f"t{number},1,1,1,1\n" for number in range(20))
     Path("t.csv").write_text(f"team,arrival,duration,cpu,replicas\nbig,0,1h,1,64\n{rows}")

@@ -1,17 +1,19 @@
 """``kactors bench scheduler`` calls a difference firm only if it survives shifted arrivals."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
 
-from kactors.bench.traces.events import SECOND, PodArrival, initial_nodes
+from kactors.bench.traces.events import SECOND, PodArrival, initial_nodes, make_node
 from kactors.bench.traces.generator import generate
 from kactors.bench.traces.readers.loading import load_trace
 from kactors.bench.traces.results.ranking import Pair
 from kactors.bench.traces.shifting import shift_limit_ns, shifted
 from kactors.bench.traces.simulation.replay import Replay
-from tests.bench.traces.helpers import NODE
+from tests.bench.test_external import POLLING
+from tests.bench.traces.helpers import NODE, replayed
 from tests.bench.traces.test_columns import columns
 from tests.cli.test_bench import run
 
@@ -21,6 +23,7 @@ pytestmark = pytest.mark.usefixtures("young_garbage_only")
 CLEAR = "arrival,duration,cpu,gpu,replicas\n0,2h,4,1,4\n10m,1h,4,8,1\n"
 #: The same happens here, but only because the large job comes a millisecond after the others.
 CLOSE = "arrival,duration,cpu,gpu,replicas\n0,2h,4,1,4\n1ms,1h,4,8,1\n5h,1h,4,1,1\n"
+LARGE_NODE = make_node("large", (("cpu", 64_000),))
 BOTH = ("--trace=t.csv", "--nodes=4", "--policy=default", "--policy=bin-packing")
 
 
@@ -111,19 +114,77 @@ def test_a_policy_does_not_win_by_leaving_out_the_jobs_that_wait():
 
     assert all(default < packing for default, packing in (it["values"][0] for it in pairs[:3]))
     assert [pair["better"] for pair in pairs] == [None, None, None, "bin-packing"]
+    assert [pair["verdict"] for pair in pairs] == ["unranked"] * 3 + ["firm"]
 
 
-def test_a_policy_that_starts_no_job_does_not_win_by_its_waits():
-    pair = Pair("jobs.waiting_s.mean", ("idle", "busy"), needed=1)
+def verdict(figure, first, second):
+    """Return the verdict and the obstacle for the results of two replays."""
+    pair = Pair(figure, ("first", "second"), needed=1)
+    pair.add({"first": first, "second": second})
+    return pair.verdict, pair.obstacle
 
-    pair.add(
-        {
-            "idle": {"jobs.waiting_s.mean": 0.0, "jobs.waiting_s.count": 0},
-            "busy": {"jobs.waiting_s.mean": 5.0, "jobs.waiting_s.count": 1},
-        }
-    )
 
-    assert pair.verdict == "tie"
+@pytest.mark.parametrize("rows", ["0,1h,1,2", "0,1h,64,2"], ids=["no waits", "a wait"])
+def test_a_policy_that_starts_no_job_neither_wins_nor_ties_by_its_waits(tmp_path, rows):
+    header = "arrival,duration,cpu,replicas\n"
+    idle = replayed(tmp_path, f"{header}0,1h,65,2\n".encode(), nodes=[LARGE_NODE])
+    busy = replayed(tmp_path, f"{header}{rows}\n".encode(), nodes=[LARGE_NODE])
+
+    assert verdict("jobs.waiting_s.mean", idle, busy) == ("unranked", "first started fewer jobs")
+    assert verdict("jobs.never_started", idle, busy) == ("firm", None)
+
+
+def test_a_policy_does_not_win_by_overfilling_nodes():
+    profile = {"plugins": {"multiPoint": {"disabled": [{"name": "NodeResourcesFit"}]}}}
+    kind = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
+    Path("c.yaml").write_text(json.dumps({**kind, "profiles": [profile]}))
+
+    output = run(*BOTH, "--policy=blind=c.yaml").stdout
+
+    assert (
+        "mean wait of a job: bin-packing is firmly better than default; no ranking of default "
+        "against blind and bin-packing against blind, because blind has invalid results\n"
+    ) in output
+
+
+@pytest.mark.slow
+def test_an_executable_that_splits_gangs_is_not_ranked_against_a_policy():
+    Path("t.csv").write_text("arrival,duration,cpu,replicas,gang_size\n0,10,1,2,2\n")
+    options = ("--trace=t.csv", "--nodes=1", "--policy=default", f"--scheduler=other={POLLING}")
+
+    output = run(*options, "--json=r.json").stdout
+
+    pairs = json.loads(Path("r.json").read_text())["ranking"]["pairs"]
+    assert {(it["verdict"], it["better"], len(it["values"])) for it in pairs} == {
+        ("unranked", None, 1)
+    }
+    assert output.count(": no ranking, because other scheduled gangs pod by pod") == 4
+
+
+def test_a_makespan_that_until_has_cut_short_is_not_ranked():
+    Path("t.csv").write_text(f"{CLEAR}0,9h,1,0,1\n")
+
+    assert "makespan: no ranking, because --until left pods" in run(*BOTH, "--until=5h").stdout
+    assert "makespan: a tie" in run(*BOTH, "--until=10h").stdout
+
+
+def test_a_tie_in_the_mean_wait_points_to_the_classes_that_differ():
+    assert "Despite a tie" not in run(*BOTH).stdout
+    assert "Despite a tie" not in run(*BOTH[:3], "--policy=twin=default").stdout
+
+    Path("t.csv").write_text(CLOSE)
+
+    assert "in one column, which may be chance: 5 to 8 GPUs.\n" in run(*BOTH).stdout
+
+
+def test_cpu_times_are_compared_in_one_remark_and_only_over_several_rounds():
+    options = (*BOTH, "--policy=first-ties", "--shifts=0")
+
+    assert "compared with default" not in run(*options).stdout
+    lines = run(*options, "--rounds=2").stdout.splitlines()
+
+    (line,) = [line for line in lines if "compared with default" in line]
+    assert re.fullmatch("CPU time compared with default: bin-packing, .+; first-ties, .+", line)
 
 
 def test_shifts_without_a_ranking_are_a_warning_or_refused():

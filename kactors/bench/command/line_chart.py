@@ -26,12 +26,15 @@ _SLACK: Final = 1e-9
 _LEFT, _TOP, _RIGHT, _BOTTOM = 64, 28, 20, 42
 #: The width and the most characters of the labels of bars, and the height of a bar.
 _LABELS, _LABEL_MAX, _BAR = 220, 30, 13
+#: The mean width of a character in a note, rounded up.
+_NOTE_CHARACTER: Final = 7
 _TIME_UNITS: Final = ((86400, "days"), (3600, "hours"), (60, "minutes"), (1, "s"), (1e-3, "ms"))
 
 CHART_STYLE: Final = (
     "".join(f".c{index} {{ stroke: var(--{color}); }}\n" for index, color in enumerate(_COLORS))
     + """.chart { max-width: 100%; overflow: visible; break-inside: avoid; font-size: 13px; }
 .chart text { fill: var(--ink); } .chart .label { font-weight: 600; }
+.chart .note { font-size: 12px; } .chart .note.bad { fill: var(--bad); font-weight: 600; }
 .grid { stroke: var(--rule); } .axes { fill: none; stroke: var(--ink); }
 .marks { fill: var(--page); stroke-width: 1.4; } .faint { opacity: .25; stroke-width: .8; }
 .key svg { margin-right: 5px; }
@@ -88,6 +91,14 @@ class Line(NamedTuple):
     faint: bool = False
 
 
+class Bar(NamedTuple):
+    """The length of a bar, if it has one, and a note that follows it, in red if it is bad."""
+
+    value: float | None
+    note: str = ""
+    is_bad: bool = False
+
+
 def time_axis(label: str, seconds: float) -> Axis:
     """Return an axis from 0 to a time, in a unit that suits it."""
     unit, name = next((pair for pair in _TIME_UNITS if seconds >= 3 * pair[0]), _TIME_UNITS[-1])
@@ -127,18 +138,21 @@ def line_chart(lines: Sequence[Line], x: Axis, y: Axis, width: int = 520, height
     return tag("svg", "".join(parts), class_="chart", width=width, viewBox=whole)
 
 
-def bar_chart(rows: Mapping[str, Sequence[float | None]], x: Axis, width: int = 680) -> str:
-    """Return a chart with a bar for each value, in the look of the line with the same number."""
-    x, wide = x.rounded(), width - _LABELS - _RIGHT
+def bar_chart(rows: Mapping[str, Sequence[Bar]], x: Axis, wide: int = 440) -> str:
+    """Return a chart in which each bar of a row has the look of the line with the same number."""
+    x, width = x.rounded(), _LABELS + wide + _RIGHT
     parts, top = [], 6
     for label, values in rows.items():
         name = label if len(label) <= _LABEL_MAX else f"{label[: _LABEL_MAX - 1]}…"
         parts.append(_text(name, _LABELS - 10, top + _BAR * len(values) / 2 + 4, "end"))
-        for number, value in enumerate(values):
-            level = top + _BAR * (number + 0.5)
+        for number, (value, note, is_bad) in enumerate(values):
+            level, right = top + _BAR * (number + 0.5), _LABELS + wide * x.share(value or 0)
             if value is not None:
-                end = (_LABELS + wide * x.share(value), level)
-                parts.append(_stroke(number, [(_LABELS, level), end], [end]))
+                parts.append(_stroke(number, [(_LABELS, level), (right, level)], [(right, level)]))
+            if note:
+                look = "note bad" if is_bad else "note"
+                parts.append(tag("text", escape(note), x=right + 10, y=level + 4, class_=look))
+                width = max(width, ceil(right) + 10 + _NOTE_CHARACTER * len(note))
         top += _BAR * len(values) + 10
     grid = [path(f"M{_LABELS} 0v{top}h{wide}", "axes")]
     for value, text in x.ticks():

@@ -2,7 +2,7 @@
 
 import csv
 import io
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from itertools import chain, groupby
@@ -10,7 +10,7 @@ from statistics import fmean, stdev
 from typing import Final, NamedTuple
 
 from kactors.bench.traces.cells import is_in_bytes
-from kactors.bench.traces.results.comparing import EXECUTABLE_COST, Comparison, Result
+from kactors.bench.traces.results.comparing import EXECUTABLE_COST, Comparison, Outcome, Result
 from kactors.bench.traces.results.job_figures import OTHER_CAUSES
 from kactors.bench.traces.results.meter import PodRecord
 from kactors.bench.traces.results.summaries import PERCENTILES
@@ -22,6 +22,10 @@ PRIORITIES_SHOWN: Final = 8
 _CAUSES_SHOWN: Final = 6
 #: The same for the largest teams, priorities, and starving classes of jobs.
 CLASSES_SHOWN: Final = 8
+#: The reason of a class for which no reason to starve holds in every round.
+SOME_ROUNDS: Final = "some rounds"
+#: The section with the waits by which classes starve.
+STARVING_WAITS: Final = "waits of starving classes"
 #: The field of a pod that becomes one column for each resource.
 _SIZE: Final = PodRecord._fields.index("requests")
 _STATISTICS: Final = ("mean", *(f"p{percent}" for percent in PERCENTILES), "max")
@@ -80,16 +84,35 @@ def _of_jobs(jobs: Result, causes: Sequence[str], *, brief: bool) -> _Figures:
         yield Figure("jobs waited for", name, "share"), share
 
 
-def starving_classes(jobs: Result) -> list[str]:
-    """Return the names of the classes that starve, those with the most jobs first."""
-    classes = sorted(jobs["classes"], key=lambda it: -it["arrived"])
-    return [it["name"] for it in classes if it["starves"]]
+def starving_classes(outcome: Outcome) -> dict[str, list[str]]:
+    """Return the names of the classes that starve, by the reason; the most jobs come first.
+
+    A reason must hold in every round, so that it is also true of the means in the table. Without
+    such a reason, a class is listed under `SOME_ROUNDS`.
+    """
+    classes = (it for result in outcome.results for it in result["jobs"]["classes"])
+    reasons: defaultdict[str, Counter[str]] = defaultdict(Counter)
+    for it in sorted(classes, key=lambda it: -it["arrived"]):
+        if it["starves"]:
+            reasons[it["name"]].update(it["starvation"]["reasons"])
+    names: dict[str, list[str]] = {}
+    for name, rounds in reasons.items():
+        constant = (reason for reason, count in rounds.items() if count == len(outcome.results))
+        names.setdefault(next(constant, SOME_ROUNDS), []).append(name)
+    return names
+
+
+def _shown_starving(comparison: Comparison) -> Iterator[tuple[str, str]]:
+    """Yield each starving class that the remarks name, with the reason."""
+    for outcome in comparison.outcomes:
+        for reason, names in starving_classes(outcome).items():
+            yield from ((name, reason) for name in names[:CLASSES_SHOWN])
 
 
 def shown_classes(comparison: Comparison) -> list[str]:
     """Return the names of the classes of jobs that tables show: the largest, and the starving."""
     jobs = [result["jobs"] for outcome in comparison.outcomes for result in outcome.results]
-    starving = {name for figures in jobs for name in starving_classes(figures)[:CLASSES_SHOWN]}
+    starving = {name for name, _ in _shown_starving(comparison)}
     fullest: Result = max(jobs, key=lambda figures: figures["arrived"], default={"classes": []})
     names: list[str] = []
     for kind, members in groupby(fullest["classes"], lambda it: it["by"]):
@@ -117,6 +140,27 @@ def _of_classes(jobs: Result, shown: Sequence[str] | None) -> _Figures:
             yield Figure(f"{label} by class", name, unit), mean
 
 
+def _deciding_statistics(comparison: Comparison) -> list[tuple[str, str]]:
+    """Return the starving classes, each with the statistics by which some column finds it."""
+    pairs = (
+        (name, statistic)
+        for name, reason in _shown_starving(comparison)
+        for statistic in ("mean", "p50")
+        if reason in {statistic, SOME_ROUNDS}
+    )
+    return list(dict.fromkeys(pairs))
+
+
+def _of_starvation(jobs: Result, starving: Sequence[tuple[str, str]]) -> _Figures:
+    """Yield a statistic of the waits of each of these classes, and of the other jobs."""
+    classes = {it["name"]: it["starvation"] for it in jobs["classes"]}
+    for name, statistic in starving:
+        label = "median" if statistic == "p50" else statistic
+        for word, key in (("of", "waiting_s"), ("without", "others_waiting_s")):
+            value = classes[name][key][statistic] if name in classes else None
+            yield Figure(STARVING_WAITS, f"{label} {word} {name}", "s"), value
+
+
 def _causes(comparison: Comparison, *, brief: bool) -> list[str]:
     """Return the causes of waiting in all replays, the largest first."""
     shares: Counter[str] = Counter()
@@ -128,7 +172,12 @@ def _causes(comparison: Comparison, *, brief: bool) -> list[str]:
 
 
 def _of_workload(
-    result: Result, causes: Sequence[str], classes: Sequence[str], *, brief: bool
+    result: Result,
+    causes: Sequence[str],
+    classes: Sequence[str],
+    starving: Sequence[tuple[str, str]],
+    *,
+    brief: bool,
 ) -> _Figures:
     pods, workload = result["pods"], "workload"
     yield Figure(workload, "window", "s"), result["window_s"]
@@ -145,6 +194,7 @@ def _of_workload(
     yield Figure(workload, "nodes in use, mean"), result["nodes_used"]
     yield from _of_jobs(result["jobs"], causes, brief=brief)
     yield from _of_classes(result["jobs"], classes if brief else None)
+    yield from _of_starvation(result["jobs"], starving)
     section = "pods' waiting time" if brief else "waiting time"  # programs read the latter in CSV
     for statistic in _STATISTICS:
         yield Figure(section, statistic, "s"), _statistic(result["waiting_s"], statistic)
@@ -185,12 +235,13 @@ def figure_table(comparison: Comparison, *, brief: bool) -> dict[Figure, list[li
     """Return each figure with the values of the rounds, for each policy."""
     table: dict[Figure, list[list[float]]] = {}
     causes, classes = _causes(comparison, brief=brief), shown_classes(comparison)
+    starving = _deciding_statistics(comparison)
     for column, outcome in enumerate(comparison.outcomes):
         for result in outcome.results:
             for figure, value in chain(
                 _of_inflation(result)
                 if comparison.inflation
-                else _of_workload(result, causes, classes, brief=brief),
+                else _of_workload(result, causes, classes, starving, brief=brief),
                 _of_executable(result)
                 if outcome.is_executable
                 else _of_policy(result, brief=brief),

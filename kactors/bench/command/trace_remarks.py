@@ -2,12 +2,15 @@
 
 from collections.abc import Iterator, Sequence
 from itertools import groupby
-from math import comb
+from statistics import fmean
 from typing import Final
 
 from kactors.bench.command.trace_figures import (
     CLASSES_SHOWN,
     PRIORITIES_SHOWN,
+    SOME_ROUNDS,
+    STARVING_WAITS,
+    figure_table,
     figure_text,
     shown_classes,
     starving_classes,
@@ -15,10 +18,19 @@ from kactors.bench.command.trace_figures import (
 from kactors.bench.traces.events import SECOND
 from kactors.bench.traces.results.comparing import COMPARED, Comparison, Result
 from kactors.bench.traces.results.job_classes import STARVING_FACTOR
+from kactors.bench.traces.results.ranking import Pair
 from kactors.plain_text import counted, listed
 
 #: A replay that lasts this many times as long as its arrivals mostly shows a cluster that empties.
 _TAIL_FACTOR: Final = 20
+#: A smaller difference between the mean waits of a class is not worth a remark.
+_DIFFERENT_S: Final = 60
+_REASONS: Final = {
+    "stuck": ", as most of them can never start",
+    "mean": f", as their mean wait is at least {STARVING_FACTOR} times that of the others",
+    "p50": f", as their median wait is at least {STARVING_FACTOR} times that of the others",
+    SOME_ROUNDS: " in some rounds",
+}
 _TIES: Final = {"random": "a random one", "first": "the first one"}
 
 
@@ -48,7 +60,13 @@ def _on_window(comparison: Comparison, results: Sequence[Result]) -> Iterator[st
             f"{'up to ' * (len(unfinished) > 1)}{counted(max(unfinished), 'unfinished pod')}."
         )
     if any(result["jobs"]["never_started"] for result in results):
-        yield "Jobs that never started count only in what jobs waited for, and not in the waits."
+        sections = ['"jobs waited for"']
+        if any(it.section == STARVING_WAITS for it in figure_table(comparison, brief=True)):
+            sections.append(f'"{STARVING_WAITS}"')
+        yield (
+            f"Jobs that never started count under {listed(sections)}, for as long as they waited, "
+            "and in no other waits."
+        )
 
 
 def _end_of_window(result: Result, until_ns: int | None) -> str:
@@ -79,29 +97,59 @@ def _on_ranking(comparison: Comparison) -> Iterator[str]:
         return
     yield (
         f"A difference is firm if it survives {counted(ranking.shifts, 'further replay')} with "
-        f"arrivals shifted by up to {figure_text(ranking.shift_s, 's')}, and the better figure "
-        "covers at least as many jobs; otherwise it is a tie:"
+        f"arrivals shifted by up to {figure_text(ranking.shift_s, 's')}; otherwise it is a tie:"
     )
     for figure, pairs in groupby(ranking.pairs, lambda pair: pair.figure):
-        texts = []
-        for pair in pairs:
-            first, second = sorted(pair.names, key=lambda name: name != pair.leader)
-            if pair.verdict == "firm":
-                texts.append(f"{first} is firmly better than {second}")
-            elif pair.verdict == "open":
-                texts.append(f"{first} and {second} are not fully compared")
-        rest = "; the rest are ties" * (len(texts) < comb(len(comparison.outcomes), 2))
-        yield f"  {COMPARED[figure][0]}: {'; '.join(texts) + rest if texts else 'a tie'}"
+        yield f"  {COMPARED[figure][0]}: {_verdicts(list(pairs))}"
+    if classes := _classes_behind_ties(comparison, ranking.pairs):
+        yield (
+            "Despite a tie in the mean wait, these classes wait at least twice as long in one "
+            f"column, which may be chance: {listed(classes)}."
+        )
+
+
+def _verdicts(pairs: Sequence[Pair]) -> str:
+    """Return the verdicts on all pairs of columns by one figure."""
+    texts = []
+    unranked: dict[str, list[str]] = {}
+    for pair in pairs:
+        first, second = sorted(pair.names, key=lambda name: name != pair.leader)
+        if pair.obstacle:
+            unranked.setdefault(pair.obstacle, []).append(f"{first} against {second}")
+        elif pair.verdict == "firm":
+            texts.append(f"{first} is firmly better than {second}")
+        elif pair.verdict == "open":
+            texts.append(f"{first} and {second} are not fully compared")
+    for obstacle, names in unranked.items():
+        which = "" if len(names) == len(pairs) else f" of {listed(names, len(names))}"
+        texts.append(f"no ranking{which}, because {obstacle}")
+    if texts and any(pair.verdict == "tie" for pair in pairs):
+        texts.append("the rest are ties")
+    return "; ".join(texts) or "a tie"
+
+
+def _classes_behind_ties(comparison: Comparison, pairs: Sequence[Pair]) -> list[str]:
+    """Return the classes whose mean waits in the table are far apart for two columns that tie."""
+    names = [outcome.name for outcome in comparison.outcomes]
+    tied = [it.names for it in pairs if it.figure == "jobs.waiting_s.mean" and it.verdict == "tie"]
+    classes = []
+    for figure, cells in figure_table(comparison, brief=True).items():
+        if figure.section != "mean wait by class":
+            continue
+        means = {name: fmean(cell) for name, cell in zip(names, cells, strict=True) if cell}
+        waits = (sorted(means[name] for name in two) for two in tied if means.keys() >= set(two))
+        if any(high >= max(2 * low, low + _DIFFERENT_S) for low, high in waits):
+            classes.append(figure.name)
+    return classes
 
 
 def _on_classes(comparison: Comparison) -> Iterator[str]:
+    columns: dict[tuple[str, str], list[str]] = {}
     for outcome in comparison.outcomes:
-        if starving := starving_classes(outcome.results[0]["jobs"]):
-            yield (
-                f"Under {outcome.name}, these jobs starve, as most of them can never start, or "
-                f"their mean or median wait is at least {STARVING_FACTOR} times that of the "
-                f"others: {listed(starving, CLASSES_SHOWN)}."
-            )
+        for reason, names in starving_classes(outcome).items():
+            columns.setdefault((reason, listed(names, CLASSES_SHOWN)), []).append(outcome.name)
+    for (reason, text), users in columns.items():
+        yield f"Under {listed(users, len(users))}, these jobs starve{_REASONS[reason]}: {text}."
     shown = shown_classes(comparison)
     classes = [
         it for outcome in comparison.outcomes for it in outcome.results[0]["jobs"]["classes"]
@@ -109,6 +157,17 @@ def _on_classes(comparison: Comparison) -> Iterator[str]:
     kinds = {it["by"] for it in classes if it["name"] in shown}
     if any(it["by"] in kinds and it["name"] not in shown for it in classes):
         yield "Smaller teams or priorities are left out of the classes; --json and --csv have all."
+
+
+def _on_costs(comparison: Comparison) -> Iterator[str]:
+    """Yield the ratios of CPU times; of a single round, the table already says all."""
+    texts: dict[str, list[str]] = {}
+    for outcome in comparison.outcomes:
+        if (cost := comparison.relative_cost(outcome)) and cost[1].interval:
+            ratio = str(cost[1]) if cost[1].differs else "no difference beyond noise"
+            texts.setdefault(cost[0], []).append(f"{outcome.name}, {ratio}")
+    for first, ratios in texts.items():
+        yield f"CPU time compared with {first}: {'; '.join(ratios)}."
 
 
 def remarks(comparison: Comparison) -> Iterator[str]:
@@ -141,9 +200,8 @@ def remarks(comparison: Comparison) -> Iterator[str]:
             f"Pods arrive for about {figure_text(busy_s, 's')}, but means and plots cover "
             f"{figure_text(end_s, 's')}; --until stops the replay earlier."
         )
+    yield from _on_costs(comparison)
     for outcome in comparison.outcomes:
-        if cost := comparison.relative_cost(outcome):
-            yield f"CPU time of {outcome.name}, compared with {cost[0]}: {cost[1]}"
         if comparison.baseline:
             for change in [*map(str, comparison.changes(outcome))] or ["not measured"]:
                 yield f"{outcome.name}, compared with earlier: {change}"

@@ -11,6 +11,7 @@ from typing import Final
 from kactors.bench.command.line_chart import (
     CHART_STYLE,
     Axis,
+    Bar,
     Line,
     Point,
     bar_chart,
@@ -23,11 +24,12 @@ from kactors.bench.command.trace_figures import (
     cell_text,
     column_names,
     figure_table,
+    shown_classes,
     workload_text,
 )
 from kactors.bench.command.trace_remarks import remarks
 from kactors.bench.traces.gpu_sharing import GPU_MILLI
-from kactors.bench.traces.results.comparing import Comparison
+from kactors.bench.traces.results.comparing import Comparison, Outcome
 from kactors.evidence.verdict import Judgement
 from kactors.scenario.report.markup import heading, tag
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
@@ -102,15 +104,30 @@ def _unallocated(comparison: Comparison) -> str:
 
 def _who_waits(comparison: Comparison) -> str:
     """Return the plot of the mean wait of each class of jobs, if there are several."""
-    rows = {
-        figure.name: [fmean(cell) if cell else None for cell in cells]
-        for figure, cells in figure_table(comparison, brief=True).items()
-        if figure.section == "mean wait by class"
-    }
-    if not (longest := max((value or 0 for row in rows.values() for value in row), default=0)):
+    if comparison.inflation:
         return ""
-    chart = bar_chart(rows, time_axis("mean wait of the jobs that started", longest))
+    names = shown_classes(comparison)
+    rows = {name: [_bar(outcome, name) for outcome in comparison.outcomes] for name in names}
+    bars = [bar for row in rows.values() for bar in row]
+    if not any(bar.value or bar.note for bar in bars):
+        return ""
+    longest = max(bar.value or 0 for bar in bars)
+    chart = bar_chart(rows, time_axis("mean wait of the jobs that started", longest or 60))
     return _section(comparison, "Who waits", [chart], has_rounds=False)
+
+
+def _bar(outcome: Outcome, name: str) -> Bar:
+    """Return the mean wait of a class, with what the jobs that started do not show."""
+    classes = (it for result in outcome.results for it in result["jobs"]["classes"])
+    rounds = [it for it in classes if it["name"] == name]
+    notes = []
+    if starves := any(it["starves"] for it in rounds):
+        notes.append("starves" if all(it["starves"] for it in rounds) else "starves in some rounds")
+    if any(counts := {it["never_started"] for it in rounds}):
+        most = f"up to {max(counts):,}" if len(counts) > 1 else f"{max(counts):,}"
+        notes.append(f"{most} of {rounds[0]['arrived']:,} never started")
+    means = [it["waiting_s"]["mean"] for it in rounds if it["waiting_s"]["count"]]
+    return Bar(fmean(means) if means else None, "; ".join(notes), is_bad=starves)
 
 
 def _plots(comparison: Comparison) -> Iterator[str]:

@@ -256,36 +256,39 @@ class Comparison:
         shifts: int,
         progress: Callable[[str, int], None],
     ) -> None:
-        rounds = {outcome.name: outcome.rounds for outcome in outcomes}
+        rounds = {outcome.name: outcome.results for outcome in outcomes}
         count = len(outcomes[0].results)
-        twos = [*combinations(rounds, 2)]
-        pairs = [Pair(figure, names, count + shifts) for figure in RANKED for names in twos]
+        pairs = [
+            Pair(figure, names, count + shifts, has_limit=self.trace.until_ns is not None)
+            for figure in RANKED
+            for names in combinations(rounds, 2)
+        ]
         for pair in pairs:
             for number in range(count):
                 pair.add({name: rounds[name][number] for name in pair.names})
         limit_ns = shift_limit_ns(self.trace, self.overview().jobs)
         self.ranking = Ranking(shifts, limit_ns / SECOND, pairs)
         for number in range(count, count + shifts):
-            # A tie stays a tie, so its schedulers need no further replay.
-            pairs, figures = [pair for pair in pairs if pair.verdict == "open"], {}
+            # Only an open pair can still become firm, so the others need no further replay.
+            pairs, results = [pair for pair in pairs if pair.verdict == "open"], {}
             trace = shifted(self.trace, limit_ns, self.seed + number)
             for column, contender in enumerate(contenders, number * len(contenders)):
                 if any(contender.name in pair.names for pair in pairs):
                     reach = partial(_after, partial(progress, contender.name), column * trace.pods)
-                    figures[contender.name] = self._shifted_figures(contender, trace, number, reach)
+                    results[contender.name] = self._shifted_result(contender, trace, number, reach)
             for pair in pairs:
-                pair.add(figures)
+                pair.add(results)
 
-    def _shifted_figures(
+    def _shifted_result(
         self, contender: Contender, trace: Trace, number: int, progress: Progress
-    ) -> dict[str, float]:
+    ) -> Result:
         replay = contender.replay(trace, self.seed + number, progress)
         replay.run()
         self._problems += [
             named(contender.name, problem.reworded(f"with shifted arrivals, {problem}"))
             for problem in replay.meter.problems
         ]
-        return Outcome(contender.name, [replay.meter.result()]).rounds[0]
+        return replay.meter.result()
 
     def _replay(
         self, contender: Contender, outcome: Outcome, trace: Trace, seed: int, progress: Progress

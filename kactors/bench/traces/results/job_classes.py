@@ -1,7 +1,8 @@
 """Sums up the waits of jobs by their size, their team and their priority."""
 
+import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Any, Final, NamedTuple
 
@@ -15,6 +16,8 @@ from kactors.scheduler.resources import is_extended
 #: A class starves if it waits so many times as long as the other jobs, and at least so long.
 STARVING_FACTOR: Final = 10
 _STARVING_SECONDS: Final = 300
+#: The classes that wait less need this share of the jobs, or a few lucky ones would be the norm.
+_LEAST_SHARE: Final = 0.2
 #: Further teams or priorities are one class, since a column may have any number of values.
 _CLASSES_MAX: Final = 1000
 _UNITS: Final = {"cpu": "core", GPU: "GPU", GPU_MILLI: "GPU"}
@@ -83,38 +86,54 @@ class JobClasses:
 
     def result(self) -> list[dict[str, Any]]:
         """Return the figures of each class as plain data."""
-        starving = {key for classes in self._kinds.values() for key in self._starving(classes)}
         return [
-            {"by": kind, "name": key.name, **times.summary(), "starves": key in starving}
+            {"by": kind, "name": key.name, **classes[key].summary(), **self._verdict(key, classes)}
             for kind, classes in self._kinds.items()
-            for key, times in sorted(classes.items())
+            for key in sorted(classes, key=_with_numbers_in_order)
         ]
 
-    def _starving(self, classes: Mapping[_Key, JobTimes]) -> Iterator[_Key]:
-        """Yield the classes that starve; those found first do not hide the others."""
-        waits = {key: times.all_waits for key, times in classes.items()}
-        left: dict[str, Sketch] = {}
-        for key in sorted(waits, key=lambda key: (-waits[key].total / waits[key].count, key)):
-            # Jobs without GPUs pass a queue for GPUs, which says nothing about the sizes in it.
-            rivals = self._by_resource.get(key.resource, self.everyone).all_waits
-            resource = key.resource
-            if rivals.count == waits[key].count:
-                resource, rivals = "", self.everyone.all_waits
-            others = left.get(resource, rivals).without(waits[key])
-            # Their waits end with the replay, and so are short if they arrive last.
-            most_are_stuck = len(classes) > 1 and 2 * classes[key].stuck > waits[key].count
-            if most_are_stuck or _starves(waits[key].summary(), others.summary()):
-                left[resource] = others
-                yield key
+    def _verdict(self, key: _Key, classes: Mapping[_Key, JobTimes]) -> dict[str, Any]:
+        """Return whether a class starves, for which reasons, and the waits that decide it."""
+        waits = classes[key].all_waits
+        # Jobs without GPUs pass a queue for GPUs, which says nothing about the sizes in it.
+        rivals = [it.all_waits for other, it in classes.items() if other.resource == key.resource]
+        whole = self._by_resource.get(key.resource, self.everyone).all_waits
+        if len(rivals) == 1:
+            rivals, whole = [it.all_waits for it in classes.values()], self.everyone.all_waits
+        own, others = (
+            {"mean": it.mean, "p50": it.percentile(50)} for it in (waits, whole.without(waits))
+        )
+        reasons = [
+            name
+            for name in ("mean", "p50")
+            if own[name] >= max(STARVING_FACTOR * others[name], _STARVING_SECONDS)
+            and _stands_out(waits, rivals)
+        ]
+        # Their waits end with the replay, and so are short if they arrive last.
+        if len(classes) > 1 and 2 * classes[key].stuck > waits.count:
+            reasons.insert(0, "stuck")
+        return {
+            "starves": bool(reasons),
+            "starvation": {"reasons": reasons, "waiting_s": own, "others_waiting_s": others},
+        }
 
 
-def _starves(own: Mapping[str, float], others: Mapping[str, float]) -> bool:
-    # A median near 0 is soon exceeded, so it counts only if the mean stands out, too.
-    stands_out = others["count"] > 0 and own["mean"] >= 2 * others["mean"]
-    return stands_out and any(
-        own[name] >= max(STARVING_FACTOR * others[name], _STARVING_SECONDS)
-        for name in ("mean", "p50")
-    )
+def _stands_out(waits: Sketch, classes: Sequence[Sketch]) -> bool:
+    """Return whether the classes with a shorter mean wait are many jobs, and wait half as long.
+
+    A median near 0 is soon exceeded, so it counts only if the mean stands out, too. Worse classes
+    are left out here, because they would hide this one.
+    """
+    better = [it for it in classes if it.mean < waits.mean]
+    count = sum(it.count for it in better)
+    if count / sum(it.count for it in classes) < _LEAST_SHARE:
+        return False
+    return waits.mean >= 2 * sum(it.total for it in better) / count
+
+
+def _with_numbers_in_order(key: _Key) -> _Key:
+    """Return a key by which team 4 comes before team 22."""
+    return key._replace(name=re.sub(r"\d+", lambda digits: digits[0].zfill(20), key.name))
 
 
 def _size_class(requests: Mapping[str, int]) -> _Key:
@@ -127,7 +146,9 @@ def _size_class(requests: Mapping[str, int]) -> _Key:
     devices = [name for name, amount in requests.items() if amount and is_extended(name)]
     resource = min(devices, key=lambda name: name not in _UNITS, default="cpu")
     count = -(-requests[resource] // (1000 if resource in {"cpu", GPU_MILLI} else 1))
-    most = count and 1 << (count - 1).bit_length()
+    if not count:
+        return _Key(resource=resource, name="no cores or GPUs")
+    most = 1 << (count - 1).bit_length()
     unit = _UNITS[resource] + "s" * (most != 1) if resource in _UNITS else resource
     amounts = f"{most // 2 + 1:,} to {most:,}" if most > 2 else most
     return _Key(bool(devices), resource, most, f"{amounts} {unit}")

@@ -1,19 +1,32 @@
 """Says which of two schedulers is better, if the difference survives shifted arrivals."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from functools import reduce
+from itertools import permutations
 from math import isclose
+from operator import getitem
 from typing import Any, Final
 
 import attrs
 
-#: The figures by which schedulers are ranked, in all of which less is better, each with the number
-#: of jobs or pods that it covers.
+#: The figures by which schedulers are ranked, in all of which less is better. Each has the number
+#: of jobs or pods that it covers, and the words for a smaller one.
 RANKED: Final = {
-    "jobs.waiting_s.mean": "jobs.waiting_s.count",
-    "jobs.bounded_slowdown.mean": "jobs.finished",
-    "makespan_s": "pods.finished",
-    "jobs.never_started": "jobs.arrived",
+    "jobs.waiting_s.mean": ("jobs.waiting_s.count", "started fewer jobs"),
+    "jobs.bounded_slowdown.mean": ("jobs.finished", "finished fewer jobs"),
+    "makespan_s": ("pods.finished", "finished fewer pods"),
+    "jobs.never_started": ("jobs.arrived", "received fewer jobs"),
 }
+#: The result of one replay, by the name of the scheduler.
+_Results = Mapping[str, Mapping[str, Any]]
+
+
+def _value(result: Mapping[str, Any], figure: str) -> Any:
+    return reduce(getitem, figure.split("."), result)
+
+
+def _splits_gangs(result: Mapping[str, Any]) -> bool:
+    return any(note.id == "input-without-effect:gangs" for note in result["notes"])
 
 
 @attrs.define
@@ -22,24 +35,44 @@ class Pair:
 
     Attributes:
         needed: the number of replays that must agree: the rounds, and those that are shifted.
+        has_limit: whether the replays end at ``--until``.
         values: the figure of both in each replay so far.
+        obstacle: why the figures of some replay cannot be compared; None if all can.
     """
 
     figure: str
     names: tuple[str, str]
     needed: int
+    has_limit: bool = False
     values: list[tuple[float, float]] = attrs.field(factory=list)
+    obstacle: str | None = attrs.field(init=False, default=None)
     _winners: set[str | None] = attrs.field(init=False, factory=set)
 
-    def add(self, figures: Mapping[str, Mapping[str, float]]) -> None:
-        """Add the figures of one replay, by the names of the schedulers."""
-        first, second = (figures[name][self.figure] for name in self.names)
+    def add(self, results: _Results) -> None:
+        """Add the results of one replay."""
+        first, second = (float(_value(results[name], self.figure)) for name in self.names)
         self.values.append((first, second))
-        better, worse = self.names if first < second else reversed(self.names)
-        # A scheduler must not win by never starting the jobs that would wait longest.
-        covered = RANKED[self.figure]
-        is_fair = figures[better][covered] >= figures[worse][covered]
-        self._winners.add(better if is_fair and not isclose(first, second) else None)
+        better = None if isclose(first, second) else self.names[1 if second < first else 0]
+        self.obstacle = self.obstacle or next(self._obstacles(results, better), None)
+        self._winners.add(None if self.obstacle else better)
+
+    def _obstacles(self, results: _Results, better: str | None) -> Iterator[str]:
+        """Yield the reasons why the two did different work, so that the figure says nothing."""
+        for name, other in permutations(self.names):
+            if _splits_gangs(results[name]) and not _splits_gangs(results[other]):
+                yield f"{name} scheduled gangs pod by pod"
+            if results[name]["problems"]:
+                yield f"{name} has invalid results"
+        covered, fewer = RANKED[self.figure]
+        for name, other in permutations(self.names):
+            if better == other:  # it is worse even with the advantage of less work
+                continue
+            pods = results[name]["pods"]
+            if self.figure == "makespan_s" and self.has_limit and pods["running"] + pods["pending"]:
+                yield "--until left pods unfinished"
+            # A scheduler must not win or tie by never starting the jobs that would wait longest.
+            if _value(results[name], covered) < _value(results[other], covered):
+                yield f"{name} {fewer}"
 
     @property
     def leader(self) -> str | None:
@@ -48,7 +81,9 @@ class Pair:
 
     @property
     def verdict(self) -> str:
-        """``firm``, ``tie``, or ``open`` while replays are missing."""
+        """``firm``, ``tie``, ``unranked``, or ``open`` while replays are missing."""
+        if self.obstacle:
+            return "unranked"
         if self.leader is None:
             return "tie"
         return "firm" if len(self.values) >= self.needed else "open"
@@ -76,6 +111,7 @@ class Ranking:
                 "values": pair.values,
                 "verdict": pair.verdict,
                 "better": pair.leader if pair.verdict == "firm" else None,
+                "obstacle": pair.obstacle,
             }
             for pair in self.pairs
         ]

@@ -36,10 +36,15 @@ class Sketch:
             bucket = ceil(log(value) / _LOG_GROWTH)
             self._counts[bucket] = self._counts.get(bucket, 0) + 1
 
+    @property
+    def mean(self) -> float:
+        """The mean of the values; 0 if there are none."""
+        return self.total / self.count if self.count else 0.0
+
     def without(self, part: "Sketch") -> "Sketch":
         """Return the values that another sketch of some of them lacks; `largest` stays."""
         rest = Sketch()
-        rest.count, rest.total = self.count - part.count, self.total - part.total
+        rest.count, rest.total = self.count - part.count, max(self.total - part.total, 0.0)
         rest.largest = self.largest
         rest._counts = {key: it - part._counts.get(key, 0) for key, it in self._counts.items()}
         return rest
@@ -57,7 +62,7 @@ class Sketch:
         """Return the count, the mean, the percentiles and the maximum."""
         return {
             "count": self.count,
-            "mean": self.total / self.count if self.count else 0.0,
+            "mean": self.mean,
             **{f"p{percent}": self.percentile(percent) for percent in PERCENTILES},
             "max": self.largest,
         }
