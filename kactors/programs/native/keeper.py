@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import ctypes
+import fcntl
 import itertools
 import multiprocessing
 import os
@@ -80,6 +81,9 @@ class Keeper:
         self._unanswered = False
         self.abandoned: list[str] = []
         name = tempfile.mkdtemp(prefix=f"kactors-{self._owner:07}-", dir=parent)
+        self._locked_folder = os.open(name, os.O_RDONLY)
+        with suppress(OSError):  # where folders cannot be locked, none counts as a leftover
+            fcntl.flock(self._locked_folder, fcntl.LOCK_SH)
         self.base = self.location = Path(name).resolve()
         self._socket, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with child_end:
@@ -160,6 +164,7 @@ class Keeper:
                 self._socket.shutdown(socket.SHUT_RDWR)
             self._socket.close()
             self._process.wait()
+            os.close(self._locked_folder)
 
 
 def keeper() -> Keeper:
@@ -297,6 +302,14 @@ def _is_leftover(folder: Path) -> bool:
     """Return whether a folder is this user's, from a process that was killed with its keeper."""
     owner = int(folder.name.split("-")[1])
     try:
-        return folder.lstat().st_uid == os.getuid() and not Path("/proc", str(owner)).exists()
+        if folder.lstat().st_uid != os.getuid() or Path("/proc", str(owner)).exists():
+            return False
+        # An owner in another PID namespace is not in /proc, but it holds a lock.
+        descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        finally:
+            os.close(descriptor)
     except OSError:
         return False
+    return True
