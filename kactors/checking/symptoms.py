@@ -13,13 +13,15 @@ from typing import Any, Final
 
 from kactors.checking.actions import Cas, DeleteKey, Get, Key, Put, Txn
 from kactors.checking.model import REFUSED, KeyValue, Model, Register
-from kactors.checking.object_models import Call
+from kactors.checking.object_models import Call, QueueModel
 from kactors.checking.operation import Operation
 from kactors.checking.prefix import as_known
 from kactors.checking.timeline import split_at_return
 
 STALE_READ: Final = "a stale read"
 LOST_WRITE: Final = "a lost write"
+_MISSED: Final = "shows that a write was missed"
+_DUPLICATE: Final = "shows a duplicate effect"
 #: The number of writes before an answer that are tried as its explanation.
 _RECENT_WRITES: Final = 30
 
@@ -43,6 +45,10 @@ def symptom_of(
     if isinstance(blocked.action, Cas):
         # With only two answers, a comparison would fit almost any explanation by chance.
         return f"a cas that wrongly {'succeeded' if blocked.result else 'failed'}"
+    if type(model) is QueueModel and (
+        symptom := _symptom_of_dequeue(model, blocked, linearization, history)
+    ):
+        return f"{name} {symptom}"
 
     def fits(state: Hashable, operations: Sequence[Operation]) -> bool:
         # Any error only means that this explanation does not fit: the model does not expect it.
@@ -60,11 +66,11 @@ def symptom_of(
         (linearization[n].action, linearization[n].result) == (blocked.action, blocked.result)
         for n in places
     ):
-        return f"{name} shows a duplicate effect"  # such as an element that is dequeued twice
+        return f"{name} {_DUPLICATE}"  # such as an element that is taken twice
     if any(fits(states[n], ()) or fits(states[n], linearization[n + 1 :]) for n in places):
-        return f"{name} shows that a write was missed"
+        return f"{name} {_MISSED}"
     if any(fits(states[n + 1], linearization[n:]) for n in places):
-        return f"{name} shows a duplicate effect"
+        return f"{name} {_DUPLICATE}"
     key = getattr(blocked.action, "key", None)
     earlier, _ = split_at_return(history, blocked)
     refused = [
@@ -113,6 +119,32 @@ def _symptom_of_read(read: Operation, key: Key, history: Sequence[Operation]) ->
     # The newer value may be lost, too. But whether anybody reads it later is a matter of chance,
     # which would split the runs of one bug. Only a test that ends with final reads can tell.
     return STALE_READ
+
+
+def _symptom_of_dequeue(
+    model: QueueModel,
+    dequeue: Operation,
+    linearization: Sequence[Operation],
+    history: Sequence[Operation],
+) -> str | None:
+    """Return what a wrong answer of a queue shows; None if its element was never added.
+
+    The recent writes cannot tell that, because the front of a long queue was written long ago.
+    """
+    if dequeue.result is None:
+        return _MISSED
+    action: Any = dequeue.action
+    earlier, _ = split_at_return(history, dequeue)
+    enqueues: list[Any] = [
+        op.action for op in earlier if op.error is None and model.name_of(op) == "enqueue"
+    ]
+    added = sum(one.key == action.key and one.argument == dequeue.result for one in enqueues)
+    if not added:
+        return None
+    taken = sum(
+        model.name_of(op) == "dequeue" and op.result == dequeue.result for op in linearization
+    )
+    return _MISSED if taken < added else _DUPLICATE
 
 
 def _may_have_written(operation: Operation) -> bool:

@@ -91,6 +91,22 @@ def test_an_element_that_leaves_a_queue_twice_is_a_duplicate_effect():
     assert failure.symptom == "dequeue shows a duplicate effect"
 
 
+@pytest.mark.parametrize(
+    ("answers", "symptom"),
+    [
+        ([0, 2], "shows that a write was missed"),
+        ([0, 3], "shows that a write was missed"),
+        ([0, None], "shows that a write was missed"),
+        ([*range(40), 0], "shows a duplicate effect"),
+        ([0, 50], "has an impossible answer"),
+    ],
+)
+def test_the_symptom_of_a_dequeue_does_not_depend_on_the_length_of_the_queue(answers, symptom):
+    enqueues = [(Call("enqueue", element), None) for element in range(50)]
+    history = in_turn(*enqueues, *((Call("dequeue"), answer) for answer in answers))
+    assert check(history, OBJECT_MODELS["queue"]()).failure.symptom == f"dequeue {symptom}"
+
+
 def test_many_stale_reads_do_not_hide_a_later_violation_of_their_key():
     lagging = [step for n in range(1, 200) for step in ((Put("x", n), None), (Get("x"), n - 1))]
     history = in_turn((Put("x", 0), None), *lagging, (Get("x"), "garbage"))
