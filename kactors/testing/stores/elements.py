@@ -1,7 +1,7 @@
 """The workloads of lists, transactions and queues, which use the checkers of Maelstrom's."""
 
-from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import filterfalse
 from math import inf
 from pathlib import Path
 from typing import Any, Final
@@ -255,7 +255,7 @@ class Queue(Elements):
         if self._promise == "durable":
             return Checked(violations, limits=limits)
         # An element that is lost, repeated or invented would also count as a wrong order.
-        result = check(_delivered(accepted) if violations else accepted, QueueModel())
+        result = check(_first_deliveries(accepted) if violations else accepted, QueueModel())
         if failure := result.failure:
             text = f"not linearizable: {failure.blocked}, although the queue held {failure.state}"
             symptom = "a dequeue in the wrong order"
@@ -273,12 +273,16 @@ def _excused_losses(missing: int) -> Notice:
     return Notice("queue-losses-excused", text)
 
 
-def _delivered(history: Sequence[Operation]) -> list[Operation]:
-    """Return a queue's history without the elements that did not enter and leave it just once."""
-    added = {_argument_of(operation) for operation in history if _is_enqueue(operation)}
-    taken = Counter(operation.result for operation in history if not _is_enqueue(operation))
-    kept = {None, *(element for element in added if taken[element] == 1)}
-    return [one for one in history if (_argument_of(one) or one.result) in kept]
+def _first_deliveries(history: Sequence[Operation]) -> list[Operation]:
+    """Return a queue's history without lost and invented elements, and repeated deliveries."""
+    enqueues = {_argument_of(one): one for one in history if _is_enqueue(one)}
+    kept: list[Operation] = []
+    for dequeue in sorted(filterfalse(_is_enqueue, history), key=lambda one: one.call_ns):
+        if dequeue.result is None:
+            kept.append(dequeue)
+        elif dequeue.result in enqueues:
+            kept += [enqueues.pop(dequeue.result), dequeue]
+    return kept
 
 
 def _acknowledged_before(time_ns: int, additions: Mapping[str, Operation]) -> set[str]:

@@ -600,6 +600,10 @@ def test_postgres_is_serializable_only_at_that_level():
         ({"enqueue": forgets_an_enqueue}, ["lost-write"]),
         ({"enqueue": enqueues_twice}, ["duplicate-value"]),
         (
+            {"enqueue": enqueues_twice, "dequeue": dequeues_the_newest},
+            ["duplicate-value", "not-linearizable"],
+        ),
+        (
             {"enqueue": forgets_an_enqueue, "dequeue": dequeues_the_newest},
             ["lost-write", "not-linearizable"],
         ),
