@@ -14,7 +14,7 @@ run, several open writes retire it, as the search for an order takes exponential
 A read of an older value may be a stale read or a lost write. The last read of its key decides.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import chain, count
 from math import inf
 from typing import Any, Final
@@ -142,19 +142,21 @@ class Registers(Workload):
     def check(self, history: Sequence[Operation], *, is_read: bool) -> Checked:
         """Check that the history is linearizable, apart from the reads that may be stale."""
         del is_read  # a key that was not read shows no loss
-        lost = lost_writes(history)
+        lost, last_reads = lost_writes(history), _last_reads(history)
         if self._promise == "durable":
             history = [
                 operation
                 for operation in history
                 if operation.client == FINAL_CLIENT or not isinstance(operation.action, Get)
             ]
-        losses, history = _separate_losses(history, lost)
+        losses, history = _separate_losses(history, lost, last_reads)
         result = check_history(history, all_parts=self._has_accepted_findings)
         failures = result.failures
         if failures and self._has_accepted_findings:  # wrong reads would hide a wrong cas
             writes = [operation for operation in history if not isinstance(operation.action, Get)]
             failures += check_history(writes).failures
+        if self._has_fresh_keys:  # without them, a later write may have replaced a lost one
+            failures = tuple(_judged_by_last_read(failure, last_reads) for failure in failures)
         violations = [self._violation(failure) for failure in (*losses, *failures)]
         return Checked(violations, result.undecided)
 
@@ -234,15 +236,36 @@ def lost_writes(history: Sequence[Operation]) -> list[Operation]:
     for operation in answered:
         value = operation.result if isinstance(operation.action, Get) else written_value(operation)
         written_by_ns[value] = min(written_by_ns.get(value, inf), operation.return_ns or 0)
+    expected = {
+        one.action.new: one.action.expected for one in history if isinstance(one.action, Cas)
+    }
+    chains = {key: _chain_to(read.result, expected) for key, read in last_reads.items()}
+    since_ns = {
+        key: min(written_by_ns.get(value, inf) for value in values)
+        for key, values in chains.items()
+    }
     lost = []
     for write in answered:
-        read = last_reads.get(_key_of(write))
-        if read is None or written_value(write) is None or write.result is False:
+        key, value = _key_of(write), written_value(write)
+        read = last_reads.get(key)
+        if read is None or value is None or write.result is False:
             continue
-        is_older = read.result is None or written_by_ns[read.result] < write.call_ns
-        if is_older and (write.return_ns or 0) < read.call_ns:
+        is_older = read.result is None or since_ns[key] < write.call_ns
+        if is_older and value not in chains[key] and (write.return_ns or 0) < read.call_ns:
             lost.append(write)
     return lost
+
+
+def _chain_to(value: object, expected: Mapping[Any, object]) -> set[object]:
+    """Return a value with those that compare-and-sets led to it from; no write came between them.
+
+    Args:
+        expected: the value that each compare-and-set has expected, by its new one.
+    """
+    values = {value}
+    while value in expected and (value := expected[value]) not in values:
+        values.add(value)
+    return values
 
 
 def _last_reads(history: Sequence[Operation]) -> dict[object, Operation]:
@@ -257,13 +280,12 @@ def _last_reads(history: Sequence[Operation]) -> dict[object, Operation]:
 
 
 def _separate_losses(
-    history: Sequence[Operation], lost: Sequence[Operation]
+    history: Sequence[Operation], lost: Sequence[Operation], last_reads: Mapping[object, Operation]
 ) -> tuple[list[Failure], Sequence[Operation]]:
     """Return the failure that shows lost writes, if any, and the history without its reads.
 
     The reads that show a loss and the others are checked apart, so that neither hides the other.
     """
-    last_reads = _last_reads(history)
     survivors = {key: last_reads[key].result for key in map(_key_of, lost)}
     showing, others = [], []
     for operation in history:
@@ -277,6 +299,14 @@ def _separate_losses(
         if failure.symptom in {STALE_READ, LOST_WRITE}:
             return [attrs.evolve(failure, symptom=LOST_WRITE)], others
     return [], history
+
+
+def _judged_by_last_read(failure: Failure, last_reads: Mapping[object, Operation]) -> Failure:
+    """Call a read that has found nothing a stale one if its key has a value at the end."""
+    last_read = last_reads.get(_key_of(failure.blocked))
+    if failure.symptom == LOST_WRITE and last_read is not None and last_read.result is not None:
+        return attrs.evolve(failure, symptom=STALE_READ)
+    return failure
 
 
 def _key_of(operation: Operation) -> object:

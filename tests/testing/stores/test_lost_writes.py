@@ -55,6 +55,12 @@ CAS = ("client", Cas("x", "1", "2"), True)
         ([*OVERWRITE, get("x", "1"), final("x", "2")], [STALE]),
         ([*OVERWRITE, final("x", "1"), final("x", "2")], [STALE]),
         ([*OVERWRITE, final("x", "2"), final("x", "1")], [LOST]),
+        ([put("x", "1"), get("x", None), put("x", "2"), final("x", "2")], [STALE]),
+        (
+            [put("x", "1"), get("x", None), get("x", "1"), put("x", "2"), final("x", "1")],
+            [LOST, STALE],
+        ),
+        ([unanswered_put("x", "1"), get("x", "1"), final("x", None)], [LOST]),
         ([*OVERWRITE, get("x", None), get("x", "2"), final("x", "1")], [LOST, STALE]),
         ([*OVERWRITE, *LAGGING, put("x", "last"), final("x", "199")], [LOST, STALE]),
         ([*OVERWRITE, *LAGGING, put("y", "a"), put("y", "b"), final("y", "a")], [LOST, STALE]),
@@ -84,6 +90,21 @@ def test_a_durable_store_is_blamed_only_for_its_final_reads(steps, ids):
     assert ids_of(steps, "durable") == ids
 
 
+@pytest.mark.parametrize("promise", ["linearizable", "durable"])
+@pytest.mark.parametrize(("last_value", "ids"), [("2", [LOST]), ("3", [])])
+def test_a_cas_cannot_have_replaced_a_put_that_it_overlaps_with(promise, last_value, ids):
+    history = [
+        op(Put("x", "1"), 0, 1),
+        op(Cas("x", "1", "2"), 2, 4, True),
+        op(Put("x", "3"), 3, 5, client="other"),
+        op(Get("x"), 6, 7, last_value, FINAL_CLIENT),
+    ]
+
+    checked = Registers(store_of(promise=promise), SHORT, lambda: 0).check(history, is_read=True)
+
+    assert [violation.finding.id for violation in checked.violations] == ids
+
+
 def ignores_overwrites(self, key, value):
     time.sleep(0.001)
     self.values.setdefault(key, value)
@@ -111,6 +132,17 @@ def test_a_store_that_still_lags_at_the_first_final_read_has_lost_nothing():
     reads = [one for one in outcome.history if (one.client, one.action) == (FINAL_CLIENT, Get("x"))]
     assert reads[0].result != reads[-1].result
     assert [finding.id for finding in outcome.findings] == [STALE]
+
+
+def test_a_late_answer_of_a_member_that_has_no_values_yet_is_a_stale_read():
+    def read(self, key):
+        is_behind = self.member == "m2" and time.monotonic() < 1.0
+        time.sleep(1.5 if is_behind else 0.001)
+        return None if is_behind else self.values.get(key)
+
+    outcome = run(store_of({"read": read}, members=("m1", "m2")), seed=3, seconds=4.0, burst=1)
+
+    assert {finding.id for finding in outcome.findings} == {STALE}
 
 
 @pytest.mark.parametrize("is_earlier_file", [False, True])
