@@ -28,16 +28,17 @@ _RESTING_TIMEOUTS: Final = 4
 _TCP_NS: Final = 130 * 10**9
 #: After this many requests without an answer, a client asks less often.
 _EAGER_REQUESTS: Final = 20
+_NO_MAJORITY: Final = "no majority follows the leader"
 _NO_LASTING_TERM: Final = f"no term has lasted for {_RESTING_TIMEOUTS} election timeouts"
 _NO_LASTING_LEADER: Final = f"no leader has lasted for {_RESTING_TIMEOUTS} election timeouts"
 
 
-class _Office:
-    """Follows the leader, which may be one of an earlier term that has not stepped down yet."""
+class _Leadership:
+    """Watches the leader, which may be one of an earlier term that has not stepped down yet."""
 
     def __init__(self, world: "HostedWorld") -> None:
         self._world = world
-        self._holder: tuple[int, int] | None = None
+        self._leader_and_term: tuple[int, int] | None = None
         self._since_ns = 0
 
     def is_undisputed(self) -> bool:
@@ -45,7 +46,7 @@ class _Office:
         supporters = self._supporters()
         return bool(supporters) and len(supporters) == len(self._world.running)
 
-    def is_held(self) -> bool:
+    def has_majority(self) -> bool:
         """Return whether there is a leader that a majority can still follow.
 
         A correct Raft may leave a minority in a later term, so that alone is no failure.
@@ -53,13 +54,13 @@ class _Office:
         return 2 * len(self._supporters()) > len(self._world.processes)
 
     def has_lasted(self) -> bool:
-        """Return whether each call for `_RESTING_TIMEOUTS` has found the same such leader."""
+        """Return whether one leader had a majority at each call in the last `_RESTING_TIMEOUTS`."""
         world, leader = self._world, self._world.leader()
-        holder = None
-        if leader is not None and leader.view is not None and self.is_held():
-            holder = leader.member, leader.view.term
-        if holder is None or holder != self._holder:
-            self._holder, self._since_ns = holder, world.now_ns
+        leader_and_term = None
+        if leader is not None and leader.view is not None and self.has_majority():
+            leader_and_term = leader.member, leader.view.term
+        if leader_and_term is None or leader_and_term != self._leader_and_term:
+            self._leader_and_term, self._since_ns = leader_and_term, world.now_ns
         return world.now_ns - self._since_ns >= _RESTING_TIMEOUTS * world.timeout_ns
 
     def _supporters(self) -> list[int]:
@@ -82,7 +83,7 @@ def recover(world: "HostedWorld", calm: Calm) -> None:
     clients, paths = world.clients, world.implementation.layout.paths
     writes: list[int | None] = []
     reads: list[int] = []
-    office = _Office(world)
+    leadership = _Leadership(world)
 
     def sees_commits() -> bool:
         return world.sees_logs and "commit_index" in paths
@@ -90,7 +91,7 @@ def recover(world: "HostedWorld", calm: Calm) -> None:
     def is_served() -> bool:
         if sees_commits() or world.implementation.answers:
             return any(map(clients.is_done, writes))
-        return "role" not in paths or office.is_undisputed() or office.has_lasted()
+        return "role" not in paths or leadership.is_undisputed() or leadership.has_lasted()
 
     def write(attempt: int) -> None:
         writes.extend(map(clients.write, _asked(world, attempt)))
@@ -138,7 +139,7 @@ def _wait_for_retries(world: "HostedWorld") -> None:
         return [member for member, state in _states(world).items() if _lacks(state, view)]
 
     def has_repeated() -> bool:
-        return office.has_lasted() and not lacking()
+        return leadership.has_lasted() and not lacking()
 
     def problem() -> str:
         if members := lacking():
@@ -147,9 +148,9 @@ def _wait_for_retries(world: "HostedWorld") -> None:
 
     # Only a leader that lasts shows what is lacking: an old one is about to step down, and a new
     # one may not have appended its first entry yet.
-    office = _Office(world)
-    _wait(world, Goal.SERVES, office.is_held, _no_request, lambda: "no majority follows the leader")
-    _wait(world, Goal.RESTS, office.has_lasted, _no_request, lambda: _NO_LASTING_LEADER)
+    leadership = _Leadership(world)
+    _wait(world, Goal.SERVES, leadership.has_majority, _no_request, lambda: _NO_MAJORITY)
+    _wait(world, Goal.RESTS, leadership.has_lasted, _no_request, lambda: _NO_LASTING_LEADER)
     _wait(world, Goal.CONVERGES, has_repeated, _no_request, problem)
 
 
@@ -164,14 +165,15 @@ def _lacks(state: State, leader: MemberView) -> bool:
 def _wait_for_rest(world: "HostedWorld") -> None:
     """Check that there comes a time in which no member begins a new term, and the leader stays."""
     since_ns: dict[int, int] = {}
-    office = _Office(world)
+    sees_roles = "role" in world.implementation.layout.paths
+    leadership = _Leadership(world)
 
     def has_term_lasted() -> bool:
         began_ns = since_ns.setdefault(world.coverage.term, world.now_ns)
         return world.now_ns - began_ns >= _RESTING_TIMEOUTS * world.timeout_ns
 
     def has_rested() -> bool:
-        has_leader_lasted = "role" not in world.implementation.layout.paths or office.has_lasted()
+        has_leader_lasted = not sees_roles or leadership.has_lasted()
         return has_term_lasted() and has_leader_lasted
 
     def problem() -> str:
