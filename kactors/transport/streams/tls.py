@@ -246,7 +246,8 @@ class TlsStream:
         while records := self._outgoing.read():
             if self._is_torn:
                 raise ConnectionReset(f"a send to {self.peer} failed or was cancelled: reconnect")
-            if self._send_nowait is not None:  # the lock has let other tasks run already
+            # The lock has let other tasks run; between the pieces of a long send, `send_all` does.
+            if self._send_nowait is not None and len(records) < MAX_BYTES:
                 records = records[self._send_nowait(records) :]
             if records:
                 self._is_torn = True

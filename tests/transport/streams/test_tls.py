@@ -12,12 +12,14 @@ from kactors.runtime import (
     Event,
     cancel_scope,
     checkpoint,
+    current_host,
     fail_after,
     move_on_after,
     open_nursery,
     sleep,
 )
 from kactors.transport.streams import ByteStream, ConnectionReset, StreamClosed, TlsHandshakeFailed
+from kactors.transport.streams.live import LiveStream
 from tests.transport.streams.conftest import Two
 from tests.transport.streams.test_contract import read_all
 
@@ -194,6 +196,7 @@ def test_an_invalid_server_name_leaves_no_connection_open(run):
 
 
 simulated = pytest.mark.parametrize("world_kind", ["sim"], indirect=True)
+on_sockets = pytest.mark.parametrize("world_kind", ["trio", "asyncio"], indirect=True)
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
@@ -278,12 +281,97 @@ def test_the_data_of_two_senders_are_not_mixed(run):
     run(main)
 
 
-@simulated
-def test_nothing_follows_a_record_that_was_sent_in_part(run):
+@on_sockets
+@pytest.mark.parametrize("room", [0, 1, 1000])
+def test_bytes_for_which_a_socket_has_no_room_follow_in_order(run, room, monkeypatch):
+    data, send_nowait = bytes(range(256)) * 20, LiveStream.send_nowait
+    monkeypatch.setattr(
+        LiveStream, "send_nowait", lambda stream, records: send_nowait(stream, records[:room])
+    )
+
     async def main(two):
         ours, theirs = await talk(two, server_context(), client_context())
-        with move_on_after(1):
-            await ours.send_all(bytes(1_000_000))
+        await ours.send_all(data)
+        await ours.send_eof()
+        assert await read_all(theirs) == data
+
+    run(main)
+
+
+@on_sockets
+@pytest.mark.parametrize("size", [1, 2_000_000])
+def test_a_sender_whose_socket_is_never_full_can_be_cancelled_midway(run, size, monkeypatch):
+    sent = []
+
+    class EndlessSocket:
+        def send(self, records):
+            sent.append(len(records))
+            return len(records)
+
+    async def send(stream):
+        for _ in range(30):
+            await stream.send_all(bytes(size))
+
+    async def main(two):
+        ours, _ = await talk(two, server_context(), client_context())
+        monkeypatch.setattr(ours._raw, "_socket", EndlessSocket())
+        async with open_nursery() as nursery:
+            nursery.start_soon(send, ours)
+            while not sent:
+                await checkpoint()
+            nursery.cancel_scope.cancel()
+        assert len(sent) < 5
+
+    run(main)
+
+
+@on_sockets
+@pytest.mark.parametrize("crashes", [False, True])
+def test_a_paused_host_sends_only_if_it_resumes(run, crashes):
+    async def main(two):
+        ours, theirs = await talk(two, server_context(), client_context())
+        server = current_host().world.hosts["server"]
+
+        async def pause_and_send():
+            server.pause()
+            await theirs.send_all(b"late")
+
+        server.spawn(pause_and_send)
+        with move_on_after(0.05) as waiting:
+            await ours.receive_some()
+        assert waiting.cancelled_caught
+        if crashes:
+            server.crash()
+        else:
+            server.resume()
+        assert await ours.receive_some() == (b"" if crashes else b"late")
+
+    run(main)
+
+
+def test_sending_to_a_side_that_has_closed_ends_in_a_reset(run):
+    async def send_for_ever(stream):
+        while True:
+            await stream.send_all(b"anybody?")
+
+    async def main(two):
+        ours, theirs = await talk(two, server_context(), client_context())
+        await theirs.aclose()
+        with fail_after(10), pytest.raises(ConnectionReset):
+            await send_for_ever(ours)
+
+    run(main)
+
+
+@pytest.mark.parametrize("size", [20_000, 1_000_000])
+def test_nothing_follows_a_record_that_was_sent_in_part(run, size):
+    async def main(two):
+        ours, theirs = await talk(two, server_context(), client_context())
+        is_full = False
+        while not is_full:
+            with move_on_after(0.2) as sending:
+                await ours.send_all(bytes(size))
+            is_full = sending.cancelled_caught
         async with open_nursery() as nursery:
             nursery.start_soon(read_all, theirs)
             with pytest.raises(ConnectionReset, match="cancelled"):
@@ -330,6 +418,7 @@ def test_a_timeout_ends_a_handshake_whose_first_send_waits(run, monkeypatch):
         listener = await two.server.listen(0)
         async with aclosing(await two.client.connect(two.address, listener.port)) as plain:
             monkeypatch.setattr(type(plain), "send_all", slow_send)
+        monkeypatch.setattr(LiveStream, "send_nowait", lambda _stream, _data: 0)
         with move_on_after(0.1) as scope:
             await two.client.connect(two.address, listener.port, tls=client_context())
         assert scope.cancelled_caught
