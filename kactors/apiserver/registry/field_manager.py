@@ -15,7 +15,7 @@ from typing import Final
 import attrs
 
 from kactors import classes
-from kactors.api.codec import Memo
+from kactors.api.codec import Memo, is_paranoid
 from kactors.api.errors import BadRequest, MalformedPatch
 from kactors.api.go_text import json_text
 from kactors.api.meta import annotations_of
@@ -125,7 +125,7 @@ class FieldManager:
         share their ``fieldsV1``, which is a third of their memory, and is never changed in place.
         """
         resource, key = self.resource, None
-        if resource.structure is None and resource is self.versions.stored:
+        if resource.structure is None and resource is self.versions.stored and not is_paranoid():
             writer = (self.name or manager_of(self.user), self.subresource, self.now)
             kind = (resource.api_version, resource.plural, resource.minor)
             key = Memo.key_of((writer, kind, without(new, "metadata", "name")))
