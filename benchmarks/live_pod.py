@@ -16,6 +16,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from unittest.mock import patch
 
+import click
+
 from benchmarks import work_sampler
 from benchmarks.report import Row, command
 from kactors.bench.results.record import WorkloadRecord
@@ -41,7 +43,10 @@ def _sampled_run(nodes: int, pods: int) -> tuple[Counter[str], int]:
         shutil.copy(work_sampler.__file__, Path(directory, "sitecustomize.py"))
         search_path = os.pathsep.join(filter(None, (directory, os.environ.get("PYTHONPATH"))))
         with patch.dict(os.environ, PYTHONPATH=search_path):
-            run_workload(record, lambda _: None)
+            problems = run_workload(record, lambda _: None)
+        # A slow machine has an account, too.
+        if failures := [problem for problem in problems if problem.code != "threshold-missed"]:
+            raise click.ClickException("; ".join(failures))
         seconds = json.loads(Path(directory, work_sampler.RESULT).read_text(encoding="utf-8"))
     return Counter(seconds), len(record.pods)
 
