@@ -27,7 +27,7 @@ from kactors.bench.workloads.cases import workload_of
 
 def rows(quick: bool) -> Iterator[Row]:
     """Yield the microseconds of each kind of work for one pod, and then their sum."""
-    nodes, few, many = (50, 20, 1000) if quick else (5000, 100, 20_000)
+    nodes, few, many = (100, 20, 2000) if quick else (5000, 100, 20_000)
     seconds_of_few, pods_of_few = _sampled_run(nodes, few)
     seconds, pods = _sampled_run(nodes, many)
     seconds.subtract(seconds_of_few)

@@ -21,7 +21,7 @@ _PERIOD_SECONDS: Final = 0.002
 #: Each kind of work with the beginnings of its files' paths; the first that matches counts. Other
 #: code, such as the encoding of values and the runtime, is charged to the work that has called it.
 _WORK: Final = {
-    "HTTP and TLS": ("transport/", "runtime/live/asyncio_backend"),
+    "HTTP and TLS": ("transport/",),
     "JSON, and the translation of requests": ("apiserver/http/",),
     "authentication, authorization and flow control": ("apiserver/auth", "apiserver/flow_control/"),
     "the schema, defaults and validation": ("apiserver/handlers/bodies", "api/rest", "api/kinds/"),
@@ -65,7 +65,8 @@ def _start() -> None:
     def sample(_signal: int, frame: FrameType | None) -> None:
         nonlocal sampled_until
         since, sampled_until = sampled_until, time.thread_time()
-        seconds[work_of(frame)] += sampled_until - since
+        if gc.isenabled():  # not during the imports, whose variation would drown small figures
+            seconds[work_of(frame)] += sampled_until - since
 
     def write() -> None:
         signal.setitimer(signal.ITIMER_PROF, 0)
