@@ -75,6 +75,67 @@ def test_a_row_that_contains_the_numbers_of_columns_is_no_header(tmp_path, row):
 
 
 @pytest.mark.parametrize(
+    ("content", "columns"),
+    [
+        ("0,1,2\n0,9,4\n10,9,5\n", ["arrival=0", "duration=1", "cpu=2"]),
+        (",0,1,2\n0,0,9,4\n1,10,9,5\n", ["arrival=0", "duration=1", "cpu=2"]),
+        ("0,1,2,3\n7,0,9,4\n8,10,9,5\n", ["arrival=1", "duration=2", "cpu=3"]),
+        ("1,2,3\n0,9,4\n10,9,5\n", ["arrival=1", "duration=2", "cpu=3"]),
+    ],
+    ids=["from 0", "with an index", "the first is not used", "from 1"],
+)
+def test_a_first_line_that_numbers_the_columns_is_a_header(tmp_path, content, columns):
+    pods, notes = read(tmp_path, content, columns=columns)
+
+    assert [(pod[1], pod[2], pod[4]) for pod in pods] == [(0, 9, 4), (10, 9, 5)]
+    assert "numbers the columns, so it is taken for a header" in notes
+
+
+@pytest.mark.parametrize(
+    ("content", "cores"), [("0,9,4\n1,2,3\n", [4, 3]), ("0,1,2\n1,9,4\n", [2, 4])]
+)
+def test_a_job_whose_cells_count_up_is_no_header(tmp_path, content, cores):
+    pods, _ = read(tmp_path, content, columns=["arrival=1", "duration=2", "cpu=3"])
+
+    assert [pod[4] for pod in pods] == cores
+
+
+def test_a_list_that_contains_the_numbers_of_columns_is_no_header(tmp_path):
+    content = "a b c d 0 4 {7}\na b c d 10 2 {4,5,6,7}\na b c d 20 3 {8}\n"
+
+    pods, _ = read(tmp_path, content, columns=["arrival=5", "cpu=6"])
+
+    assert [(pod[1], pod[4]) for pod in pods] == [(0, 4), (10, 2), (20, 3)]
+
+
+def test_a_decimal_comma_is_no_sign_of_a_wrong_delimiter(tmp_path):
+    pods, _ = read(tmp_path, "my job a\t0\t1,5\n", columns=["arrival=2", "cpu=3"])
+
+    assert [pod[4] for pod in pods] == [1.5]
+
+
+def test_a_header_with_known_names_may_also_have_a_small_number(tmp_path):
+    pods, _ = read(tmp_path, "arrival,duration,1,2\n0,9,4,5\n", columns=["cpu=1"])
+
+    assert [pod[4] for pod in pods] == [4]
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        "2026-01-01 00:00:00,1,job a,x\n2026-01-01 00:00:10,2,job b\n",
+        "0,1,a|b,x\n10,2,c|d\n",
+        "2026-01-01 00:00:00, 1, 7,7\n2026-01-01 00:00:10, 2, 8\n",
+    ],
+    ids=["spaces", "bars", "a space after each comma"],
+)
+def test_rows_of_unequal_length_are_not_split_at_what_their_texts_have_alike(tmp_path, content):
+    pods, _ = read(tmp_path, content, columns=["arrival=1", "cpu=2"])
+
+    assert [(pod[1], pod[4]) for pod in pods] == [(0, 1), (10, 2)]
+
+
+@pytest.mark.parametrize(
     ("content", "delimiter"),
     [
         ("0 1 7,7,7\n10 2 8,8\n", "white space"),

@@ -126,10 +126,16 @@ class Formats:
             else f"--column {text}: no file of pods has this column (for nodes, write node.{key})"
         )
 
-    def with_header(self, cells: Sequence[str], file: str) -> Match | None:
-        """Return how a table is read whose header has these cells; None if they are no header."""
+    def with_header(
+        self, cells: Sequence[str], file: str, *, is_first: bool = False
+    ) -> Match | None:
+        """Return how a table is read whose header has these cells; None if they are no header.
+
+        Args:
+            is_first: whether no row comes before them.
+        """
         names = [normal_name(cell) for cell in cells]
-        usual = self._built_in(cells, names) or self._plain(names)
+        usual = self._built_in(cells, names) or self._plain(names, is_first=is_first)
         fields = usual[1].columns.keys() if usual else set()
         for layout in self._own_of(file):
             known = respelled(names, [*layout.used(), *layout.header])
@@ -170,7 +176,7 @@ class Formats:
                 return self.adapted(layout, respelled(names, [*layout.used(), *layout.marks]))
         return None
 
-    def _plain(self, names: list[str]) -> Match | None:
+    def _plain(self, names: list[str], *, is_first: bool) -> Match | None:
         if not (self._of_pods or self._of_nodes or any(map(plain_field, names))):
             return None
         as_pods, as_nodes = (
@@ -181,9 +187,19 @@ class Formats:
             fields.discard("name")  # the column with the names of the nodes may be called so
         is_list = "node" in as_nodes[1].columns and not fields & POD_FIELDS
         match = as_nodes if is_list else as_pods
-        # A cell that equals the number in --column cpu=3 does not make its row a header.
-        has_position = bool({*match[1].used()} & {*_positions(len(names))})
-        return match if len(match[1].columns) > 1 and not has_position else None
+        return match if self._is_header(match, is_first=is_first) else None
+
+    def _is_header(self, match: Match, *, is_first: bool) -> bool:
+        """Return whether cells name two columns, and do not just equal the 3 of ``cpu=3``."""
+        names, layout = match
+        positions = [] if is_first and is_numbered(names) else _positions(len(names))
+        named = [column for column in layout.columns.values() if column.names[0] not in positions]
+        if len(named) < 2:
+            return False
+        if all(map(_is_position, named)):
+            given = self._of_nodes if layout.nodes else self._of_pods
+            return is_first and given.keys() <= layout.columns.keys()
+        return True
 
     def without_header(self, cells: Sequence[str], delimiter: str, file: str) -> Match | None:
         """Return how a table is read that has this row, if a built-in layout recognizes it."""
@@ -314,6 +330,12 @@ def matches(text: str, patterns: Sequence[str]) -> bool:
     """Return whether a text matches any of some patterns with ``*``, whatever its underscores."""
     plain = text.replace("_", "")
     return any(fnmatchcase(plain, pattern.replace("_", "")) for pattern in patterns)
+
+
+def is_numbered(names: Sequence[str]) -> bool:
+    """Return whether cells count up from 0 or 1, as pandas writes a header without names."""
+    numbers = [name for name in names if name]
+    return numbers in (_positions(len(numbers)), ["0", *_positions(len(numbers) - 1)])
 
 
 def _plain_cell(text: str) -> str:

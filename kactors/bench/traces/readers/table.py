@@ -4,13 +4,14 @@ import csv
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, pairwise
+from operator import itemgetter
 from typing import Final
 
 from kactors.bench.notices import omission
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import Notes, TraceError
 from kactors.bench.traces.readers.converters import Row
-from kactors.bench.traces.readers.formats import Formats, Match
+from kactors.bench.traces.readers.formats import Formats, Match, is_numbered
 from kactors.bench.traces.readers.layouts import normal_name
 from kactors.bench.traces.readers.refusals import unknown_table
 from kactors.bench.traces.readers.sacct_lines import SacctLines
@@ -25,6 +26,7 @@ _DELIMITERS: Final = {
 }
 #: Delimiters that are part of a value: those in a list of nodes, and the space before a time.
 _WITHIN_VALUE: Final = re.compile(r"\{[^{}]*\}|\[[^][]*\]|(?<=[-/.]\d\d) (?=\d\d?:\d\d)")
+_DECIMAL_COMMA: Final = re.compile(r"\d+,\d+")
 #: The layout is looked for in this many lines that are no comments, and this many in all.
 _HEADER_LINES: Final = 50
 _HEAD_LINES: Final = 2000
@@ -115,7 +117,7 @@ class Table:
                     continue
                 if match := formats.without_header(row, delimiter, file):
                     return self._first_row(index, len(match[0]), delimiter), delimiter, match
-                match = formats.with_header(row, file)
+                match = formats.with_header(row, file, is_first=index == numbered[0][0])
                 # A title may mention some columns, so most words between spaces must be known.
                 if match and (delimiter != " " or match[1].family or 2 * _known(match) > len(row)):
                     headers.append((delimiter, match, row))
@@ -129,6 +131,9 @@ class Table:
                     if named and named[1].family == formats.family:
                         return self._first_row(below, len(named[0]), delimiter), delimiter, named
                 self._header = [normal_name(cell) for cell in row]
+                if is_numbered(self._header):
+                    note = "a line numbers the columns, so it is taken for a header"
+                    self._notes.assume("numbered-header", note, index + 1)
                 self._spellings = dict(zip(match[0], map(str.strip, row), strict=True))
                 return index, delimiter, match
         for index, _ in numbered:
@@ -143,23 +148,28 @@ class Table:
         text = self.head[index]
         likely = [" "] if formats.is_swf(file) else []
         likely += self._regular_delimiters(index)
+        candidates: list[tuple[int, str, Match]] = []
         for delimiter in dict.fromkeys([*likely, *_DELIMITERS]):
             row = _split(text, delimiter)
             if len(row) < 2:
                 continue
-            match, swf = (
-                formats.by_width(len(row), file),
-                formats.extended_swf(row, delimiter, file),
-            )
+            match = formats.by_width(len(row), file)
+            swf = formats.extended_swf(row, delimiter, file)
             # Options that name no request only add to the format, and do not describe a table.
             if swf and not (match and any(map(cells.resource_name, match[1].columns))):
                 return self._first_row(index, len(swf[0]), delimiter), delimiter, swf
             if match:
-                if any(other in cell.strip() for cell in row for other in _DELIMITERS):
-                    note = f"there is no header, and cells are split at {_DELIMITERS[delimiter]}"
-                    self._notes.assume("delimiter", note)
-                return index, delimiter, match
-        return None
+                unsplit = _count_unsplit(row, match)
+                candidates.append((unsplit, delimiter, match))
+                if not unsplit:
+                    break
+        if not candidates:
+            return None
+        _, delimiter, match = min(candidates, key=itemgetter(0))
+        if any(map(_has_delimiter, _split(text, delimiter))):
+            note = f"there is no header, and cells are split at {_DELIMITERS[delimiter]}"
+            self._notes.assume("delimiter", note)
+        return index, delimiter, match
 
     def _regular_delimiters(self, start: int) -> list[str]:
         """Return the delimiters that split all rows from an index on into equally many cells."""
@@ -316,6 +326,18 @@ class Table:
 
 def _known(match: Match) -> int:
     return len({*match[0]} & {*match[1].used()})
+
+
+def _has_delimiter(cell: str) -> bool:
+    return any(delimiter in cell.strip() for delimiter in _DELIMITERS)
+
+
+def _count_unsplit(row: Sequence[str], match: Match) -> int:
+    """Return how many of the cells that are read look like several, as after a wrong split."""
+    names, layout = match
+    used = (cell for name, cell in zip(names, row, strict=True) if name in layout.used())
+    texts = (cell for cell in used if not _DECIMAL_COMMA.fullmatch(cell))
+    return sum(_has_delimiter(_WITHIN_VALUE.sub("_", text)) for text in texts)
 
 
 def _spaced(text: str, delimiter: str) -> str:
