@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from kactors.bench.command.trace_figures import VARYING_REASONS, starving_classes
 from kactors.bench.traces.results import job_classes
+from kactors.bench.traces.results.comparing import Outcome
 from tests.bench.traces.helpers import replayed
 from tests.bench.traces.samples import SAMPLES, json_lines, philly_jobs
 from tests.bench.traces.test_formats import NODES
@@ -88,7 +90,25 @@ def test_a_class_that_arrives_last_and_can_never_start_starves():
     Path("t.csv").write_text("team,arrival,duration,cpu\na,0,10,1\na,1,10,1\nb,20,10,100\n")
 
     assert starving() == ["65 to 128 cores", "team b"]
-    assert "most of them can never start" in " ".join(run(*OPTIONS).stdout.split())
+    assert "most of them would wait forever" in run(*OPTIONS).stdout
+
+
+def test_a_job_that_was_preempted_for_good_is_not_said_to_have_never_started():
+    Path("t.csv").write_text("arrival,duration,cpu,priority\n0,1h,64,0\n10,,64,1\n")
+
+    assert classes()["priority 0"]["never_started"] == 0
+    assert "as most of them would wait forever: priority 0." in run(*OPTIONS).stdout
+
+
+def test_a_remark_says_so_if_a_starving_size_is_not_compared_with_all_other_jobs():
+    rows = "arrival,duration,cpu,gpu,replicas\n0,1h,1,1,4\n1,1h,1,8,1\n"
+    remark = "only the other sizes of the same resource"
+
+    Path("t.csv").write_text(rows)
+    assert remark not in run(*OPTIONS).stdout
+
+    Path("t.csv").write_text(f"{rows}2,9h,60,0,4\n")
+    assert remark in run(*OPTIONS).stdout
 
 
 @pytest.mark.parametrize(
@@ -185,6 +205,16 @@ def test_a_class_that_starves_only_in_some_rounds_is_named_so(seed):
     assert ">starves in some rounds<" in Path("r.html").read_text()
 
 
+def test_a_class_that_starves_in_every_round_does_so_even_if_the_reasons_differ():
+    rounds = [
+        {"name": "team a", "arrived": 1, "starves": True, "starvation": {"reasons": [reason]}}
+        for reason in ("mean", "p50")
+    ]
+    outcome = Outcome("default", [{"jobs": {"classes": [it]}} for it in rounds])
+
+    assert starving_classes(outcome) == {VARYING_REASONS: ["team a"]}
+
+
 def test_teams_are_sorted_by_their_numbers():
     Path("t.csv").write_text("team,arrival,duration,cpu\n22,0,1,1\n4,0,1,1\n1,0,1,1\n")
 
@@ -212,6 +242,16 @@ def test_the_name_of_a_team_stays_in_its_line():
     Path("t.csv").write_text('team,arrival,duration,cpu\n"a\nb\x1b[2J",0,1,1\nc,0,1,1\n')
 
     assert "  team a b\\x1b[2J " in run(*OPTIONS).stdout
+
+
+def test_control_characters_in_a_team_reach_no_file_and_shift_no_column():
+    Path("t.csv").write_text("team,arrival,duration,cpu\na\x07\u202e,0,1h,64\nb,0,1h,64\n")
+
+    output = run(*OPTIONS, "--csv=r.csv", "--report=r.html").stdout
+
+    assert len({len(line) for line in output.splitlines() if line.startswith("  team ")}) == 1
+    for file in ("r.csv", "r.html"):
+        assert "team a\\x07\\u202e" in Path(file).read_text()
 
 
 def test_tables_show_the_largest_teams_and_those_that_starve(monkeypatch):

@@ -134,6 +134,28 @@ def test_a_policy_that_starts_no_job_neither_wins_nor_ties_by_its_waits(tmp_path
     assert verdict("jobs.never_started", idle, busy) == ("firm", None)
 
 
+def test_an_obstacle_that_not_every_replay_has_is_not_stated_of_all(tmp_path):
+    idle, busy = (
+        replayed(tmp_path, f"arrival,duration,cpu\n0,1h,{cores}\n".encode(), nodes=[LARGE_NODE])
+        for cores in (65, 1)
+    )
+    pair = Pair("jobs.waiting_s.mean", ("first", "second"), needed=2)
+
+    pair.add({"first": busy, "second": busy})
+    pair.add({"first": idle, "second": busy})
+
+    assert pair.obstacle == "first started fewer jobs in at least one replay"
+
+
+def test_figures_that_neither_column_has_are_no_tie():
+    Path("t.csv").write_text("arrival,duration,cpu\n0,1h,65\n")
+
+    output = run(*BOTH).stdout
+
+    assert "mean wait of a job: no ranking, because both started no jobs" in output
+    assert "jobs never started: a tie" in output
+
+
 def test_a_policy_does_not_win_by_overfilling_nodes():
     profile = {"plugins": {"multiPoint": {"disabled": [{"name": "NodeResourcesFit"}]}}}
     kind = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}

@@ -22,8 +22,9 @@ PRIORITIES_SHOWN: Final = 8
 _CAUSES_SHOWN: Final = 6
 #: The same for the largest teams, priorities, and starving classes of jobs.
 CLASSES_SHOWN: Final = 8
-#: The reason of a class for which no reason to starve holds in every round.
+#: These stand for the reason of a class to starve if none holds in every round.
 SOME_ROUNDS: Final = "some rounds"
+VARYING_REASONS: Final = "varying reasons"
 #: The section with the waits by which classes starve.
 STARVING_WAITS: Final = "waits of starving classes"
 #: The field of a pod that becomes one column for each resource.
@@ -88,17 +89,19 @@ def starving_classes(outcome: Outcome) -> dict[str, list[str]]:
     """Return the names of the classes that starve, by the reason; the most jobs come first.
 
     A reason must hold in every round, so that it is also true of the means in the table. Without
-    such a reason, a class is listed under `SOME_ROUNDS`.
+    such a reason, a class is listed under `VARYING_REASONS` or `SOME_ROUNDS`.
     """
     classes = (it for result in outcome.results for it in result["jobs"]["classes"])
-    reasons: defaultdict[str, Counter[str]] = defaultdict(Counter)
+    reasons: defaultdict[str, list[list[str]]] = defaultdict(list)
     for it in sorted(classes, key=lambda it: -it["arrived"]):
         if it["starves"]:
-            reasons[it["name"]].update(it["starvation"]["reasons"])
+            reasons[it["name"]].append(it["starvation"]["reasons"])
     names: dict[str, list[str]] = {}
     for name, rounds in reasons.items():
-        constant = (reason for reason, count in rounds.items() if count == len(outcome.results))
-        names.setdefault(next(constant, SOME_ROUNDS), []).append(name)
+        constant = (reason for reason in rounds[0] if all(reason in it for it in rounds))
+        is_always = len(rounds) == len(outcome.results)
+        reason = next(constant, VARYING_REASONS) if is_always else SOME_ROUNDS
+        names.setdefault(reason, []).append(name)
     return names
 
 
@@ -146,7 +149,7 @@ def _deciding_statistics(comparison: Comparison) -> list[tuple[str, str]]:
         (name, statistic)
         for name, reason in _shown_starving(comparison)
         for statistic in ("mean", "p50")
-        if reason in {statistic, SOME_ROUNDS}
+        if reason in {statistic, SOME_ROUNDS, VARYING_REASONS}
     )
     return list(dict.fromkeys(pairs))
 

@@ -10,6 +10,7 @@ from kactors.bench.command.trace_figures import (
     PRIORITIES_SHOWN,
     SOME_ROUNDS,
     STARVING_WAITS,
+    VARYING_REASONS,
     figure_table,
     figure_text,
     shown_classes,
@@ -26,10 +27,11 @@ _TAIL_FACTOR: Final = 20
 #: A smaller difference between the mean waits of a class is not worth a remark.
 _DIFFERENT_S: Final = 60
 _REASONS: Final = {
-    "stuck": ", as most of them can never start",
+    "stuck": ", as most of them would wait forever",
     "mean": f", as their mean wait is at least {STARVING_FACTOR} times that of the others",
     "p50": f", as their median wait is at least {STARVING_FACTOR} times that of the others",
     SOME_ROUNDS: " in some rounds",
+    VARYING_REASONS: " in all rounds, but not always for the same reason",
 }
 _TIES: Final = {"random": "a random one", "first": "the first one"}
 
@@ -65,7 +67,7 @@ def _on_window(comparison: Comparison, results: Sequence[Result]) -> Iterator[st
             sections.append(f'"{STARVING_WAITS}"')
         yield (
             f"Jobs that never started count under {listed(sections)}, for as long as they waited, "
-            "and in no other waits."
+            "and in no other waits of jobs."
         )
 
 
@@ -150,6 +152,9 @@ def _on_classes(comparison: Comparison) -> Iterator[str]:
             columns.setdefault((reason, listed(names, CLASSES_SHOWN)), []).append(outcome.name)
     for (reason, text), users in columns.items():
         yield f"Under {listed(users, len(users))}, these jobs starve{_REASONS[reason]}: {text}."
+    results = (result for outcome in comparison.outcomes for result in outcome.results)
+    if any(_has_partial_comparison(result["jobs"]) for result in results):
+        yield "For a size that starves, the others are only the other sizes of the same resource."
     shown = shown_classes(comparison)
     classes = [
         it for outcome in comparison.outcomes for it in outcome.results[0]["jobs"]["classes"]
@@ -157,6 +162,15 @@ def _on_classes(comparison: Comparison) -> Iterator[str]:
     kinds = {it["by"] for it in classes if it["name"] in shown}
     if any(it["by"] in kinds and it["name"] not in shown for it in classes):
         yield "Smaller teams or priorities are left out of the classes; --json and --csv have all."
+
+
+def _has_partial_comparison(jobs: Result) -> bool:
+    """Return whether a class starves in comparison with only some of the other jobs."""
+    return any(
+        it["arrived"] + it["starvation"]["others_waiting_s"]["count"] < jobs["arrived"]
+        for it in jobs["classes"]
+        if {"mean", "p50"} & {*it["starvation"]["reasons"]}
+    )
 
 
 def _on_costs(comparison: Comparison) -> Iterator[str]:

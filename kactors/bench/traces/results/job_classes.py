@@ -11,6 +11,7 @@ import attrs
 from kactors.bench.traces.events import GPU
 from kactors.bench.traces.gpu_sharing import GPU_MILLI
 from kactors.bench.traces.results.summaries import Sketch
+from kactors.safe_output import printable
 from kactors.scheduler.resources import is_extended
 
 #: A class starves if it waits so many times as long as the other jobs, and at least so long.
@@ -38,7 +39,7 @@ class JobTimes:
 
     Attributes:
         all_waits: also those of jobs that never started, as far as they have lasted.
-        stuck: the number of jobs that can never start.
+        stuck: the number of jobs that would wait forever, for their first start or another.
     """
 
     waits: Sketch = attrs.field(factory=Sketch)
@@ -74,10 +75,11 @@ class JobClasses:
     def of_job(self, requests: Mapping[str, int], team: str, priority: int) -> Iterator[JobTimes]:
         """Yield all times in which a job with these total requests counts."""
         size = _size_class(requests)
+        team_name = printable(" ".join(["team", *team.split()])) if team else "no team"
         yield from (self.everyone, self._by_resource[size.resource])
         for kind, key in (
             ("size", size),
-            ("team", _Key(name=" ".join(["team", *team.split()]) if team else "no team")),
+            ("team", _Key(name=team_name)),
             ("priority", _Key(place=-priority, name=f"priority {priority}")),
         ):
             classes = self._kinds[kind]
@@ -96,18 +98,19 @@ class JobClasses:
         """Return whether a class starves, for which reasons, and the waits that decide it."""
         waits = classes[key].all_waits
         # Jobs without GPUs pass a queue for GPUs, which says nothing about the sizes in it.
-        rivals = [it.all_waits for other, it in classes.items() if other.resource == key.resource]
+        peers = [it.all_waits for other, it in classes.items() if other.resource == key.resource]
         whole = self._by_resource.get(key.resource, self.everyone).all_waits
-        if len(rivals) == 1:
-            rivals, whole = [it.all_waits for it in classes.values()], self.everyone.all_waits
+        if len(peers) == 1:
+            peers, whole = [it.all_waits for it in classes.values()], self.everyone.all_waits
         own, others = (
-            {"mean": it.mean, "p50": it.percentile(50)} for it in (waits, whole.without(waits))
+            {"count": it.count, "mean": it.mean, "p50": it.percentile(50)}
+            for it in (waits, whole.without(waits))
         )
         reasons = [
             name
             for name in ("mean", "p50")
             if own[name] >= max(STARVING_FACTOR * others[name], _STARVING_SECONDS)
-            and _stands_out(waits, rivals)
+            and _stands_out(waits, peers)
         ]
         # Their waits end with the replay, and so are short if they arrive last.
         if len(classes) > 1 and 2 * classes[key].stuck > waits.count:

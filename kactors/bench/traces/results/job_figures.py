@@ -23,7 +23,7 @@ class _Job:
 
     Attributes:
         started, finished: whether all of them have.
-        is_stuck: whether one of them can never start.
+        is_stuck: whether one of them would wait forever, perhaps after an eviction.
         waited_ns, causes: those of the pod that has waited longest.
         first_wait_ns: the longest wait for a first start, which is what traces record.
         undelayed_end_ns: the time at which the job would have ended without waits and evictions.

@@ -10,12 +10,12 @@ from typing import Any, Final
 import attrs
 
 #: The figures by which schedulers are ranked, in all of which less is better. Each has the number
-#: of jobs or pods that it covers, and the words for a smaller one.
+#: of jobs or pods that it covers, and the words for that, with a place for "fewer" or "no".
 RANKED: Final = {
-    "jobs.waiting_s.mean": ("jobs.waiting_s.count", "started fewer jobs"),
-    "jobs.bounded_slowdown.mean": ("jobs.finished", "finished fewer jobs"),
-    "makespan_s": ("pods.finished", "finished fewer pods"),
-    "jobs.never_started": ("jobs.arrived", "received fewer jobs"),
+    "jobs.waiting_s.mean": ("jobs.waiting_s.count", "started {} jobs"),
+    "jobs.bounded_slowdown.mean": ("jobs.finished", "finished {} jobs"),
+    "makespan_s": ("pods.finished", "finished {} pods"),
+    "jobs.never_started": ("jobs.arrived", "received {} jobs"),
 }
 #: The result of one replay, by the name of the scheduler.
 _Results = Mapping[str, Mapping[str, Any]]
@@ -37,7 +37,6 @@ class Pair:
         needed: the number of replays that must agree: the rounds, and those that are shifted.
         has_limit: whether the replays end at ``--until``.
         values: the figure of both in each replay so far.
-        obstacle: why the figures of some replay cannot be compared; None if all can.
     """
 
     figure: str
@@ -45,7 +44,7 @@ class Pair:
     needed: int
     has_limit: bool = False
     values: list[tuple[float, float]] = attrs.field(factory=list)
-    obstacle: str | None = attrs.field(init=False, default=None)
+    _obstacles: list[str | None] = attrs.field(init=False, factory=list)
     _winners: set[str | None] = attrs.field(init=False, factory=set)
 
     def add(self, results: _Results) -> None:
@@ -53,17 +52,19 @@ class Pair:
         first, second = (float(_value(results[name], self.figure)) for name in self.names)
         self.values.append((first, second))
         better = None if isclose(first, second) else self.names[1 if second < first else 0]
-        self.obstacle = self.obstacle or next(self._obstacles(results, better), None)
+        self._obstacles.append(next(self._find_obstacles(results, better), None))
         self._winners.add(None if self.obstacle else better)
 
-    def _obstacles(self, results: _Results, better: str | None) -> Iterator[str]:
+    def _find_obstacles(self, results: _Results, better: str | None) -> Iterator[str]:
         """Yield the reasons why the two did different work, so that the figure says nothing."""
         for name, other in permutations(self.names):
             if _splits_gangs(results[name]) and not _splits_gangs(results[other]):
                 yield f"{name} scheduled gangs pod by pod"
             if results[name]["problems"]:
                 yield f"{name} has invalid results"
-        covered, fewer = RANKED[self.figure]
+        covered, words = RANKED[self.figure]
+        if not any(_value(results[name], covered) for name in self.names):
+            yield f"both {words.format('no')}"
         for name, other in permutations(self.names):
             if better == other:  # it is worse even with the advantage of less work
                 continue
@@ -72,7 +73,14 @@ class Pair:
                 yield "--until left pods unfinished"
             # A scheduler must not win or tie by never starting the jobs that would wait longest.
             if _value(results[name], covered) < _value(results[other], covered):
-                yield f"{name} {fewer}"
+                yield f"{name} {words.format('fewer')}"
+
+    @property
+    def obstacle(self) -> str | None:
+        """Why the figures of some replay cannot be compared; None if all can."""
+        first = next(filter(None, self._obstacles), None)
+        # The table shows only means, and no shifted replay, so it might seem to contradict this.
+        return f"{first} in at least one replay" if len(set(self._obstacles)) > 1 else first
 
     @property
     def leader(self) -> str | None:
