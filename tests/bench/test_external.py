@@ -151,6 +151,19 @@ def test_a_year_with_a_slow_scheduler_shows_its_delay_and_skips_idle_time():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("arrivals", "warns"), [(20, False), (30, True)])
+def test_a_wait_of_five_minutes_on_an_executables_own_clock_is_reported(arrivals, warns):
+    # The executable gets eleven seconds after each arrival, and the first node comes last.
+    pods = [f"pod,p{minute},{minute}m,1m,1" for minute in range(arrivals)]
+    trace = "\n".join(["event,name,arrival,duration,cpu", *pods, "add-node,n,1h,,64\n"])
+
+    result, _ = replay(trace, f"--scheduler={POLLING}")
+
+    assert result.exit_code == 0, result.output
+    assert (":late-retry]" in result.output) is warns
+
+
+@pytest.mark.slow
 def test_an_executable_gets_a_recorded_pod_with_a_priority_of_the_system():
     container = {"name": "dns", "image": "dns", "resources": {"requests": {"cpu": "1"}}}
     priority = {"priority": 2_000_000_000, "priorityClassName": "system-cluster-critical"}

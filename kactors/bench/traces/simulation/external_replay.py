@@ -46,14 +46,22 @@ _REACTION_NS: Final = 5_000_000
 #: A scheduler that has done nothing for this long is taken to wait for the next change. The
 #: longest backoff of kube-scheduler is ten seconds.
 _QUIET_NS: Final = 11 * SECOND
-#: The same after the last change; kube-scheduler tries waiting pods again after five minutes.
-_FINAL_QUIET_NS: Final = 340 * SECOND
+#: kube-scheduler tries a waiting pod again after this time, even if nothing has changed.
+_RETRY_NS: Final = 300 * SECOND
+#: The scheduler gets this long after the last change; it looks for such pods twice a minute.
+_FINAL_QUIET_NS: Final = _RETRY_NS + 40 * SECOND
 _START_SECONDS: Final = 120.0
 #: Clocks count nanoseconds in 64 bits, and so end in the year 2262.
 _YEARS_MAX: Final = 200
 _CLOCK_MAX_NS: Final = _YEARS_MAX * 365 * 86_400 * SECOND
 _CLOCK_STOPPED: Final = doubt(
     "clock-stopped", f"the scheduler's clock has stopped after {_YEARS_MAX} years of the trace"
+)
+_LATE_RETRY: Final = doubt(
+    "late-retry",
+    "pods waited for five minutes on the scheduler's own clock, which skips idle time, while no "
+    "pod ended; kube-scheduler then moves them to the back of its queue, which policies do not, "
+    "so its waits may differ from theirs for that reason alone",
 )
 _NOT_MEASURED: Final = unmeasured(
     "own-usage",
@@ -231,6 +239,8 @@ class ExternalReplay:
                 continue
             self._progress(self.meter.arrived)
             next_ns = player.next_ns()
+            if next_ns is not None:
+                self._note_late_retry(mirror)
             left_ns = (_FINAL_QUIET_NS if next_ns is None else _QUIET_NS) - quiet_ns
             if mirror.waiting and left_ns > 0 and not player.is_over:
                 stop_ns = self._trace.until_ns if next_ns is None else next_ns
@@ -242,6 +252,11 @@ class ExternalReplay:
                 return
             else:
                 player.advance(next_ns)
+
+    def _note_late_retry(self, mirror: Mirror) -> None:
+        is_due = current_time_ns() - mirror.unchanged_since_ns > _RETRY_NS
+        if is_due and len(mirror.waiting) > 1 and _LATE_RETRY not in self.meter.notes:
+            self.meter.notes.append(_LATE_RETRY)
 
     async def _await_report(self, limit_ns: int) -> int:
         """Wait until the scheduler has bound or deleted a pod; return the time that has passed."""

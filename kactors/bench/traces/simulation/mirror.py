@@ -19,7 +19,7 @@ from kactors.bench.workloads import making
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import MERGE_PATCH, GroupVersionResource
 from kactors.client.rest import Client
-from kactors.runtime import sleep
+from kactors.runtime import current_time_ns, sleep
 
 POD_PREFIX: Final = "pod-"
 #: Each kind reaches a scheduler through a watch of its own. After this time in seconds it has seen
@@ -40,12 +40,15 @@ class Mirror:
         nodes: the names of the nodes in the trace, by their names in the API.
         waiting: the names in the trace of the pods without a node, by the player's UIDs.
         before_next_pod: called once, when the scheduler has seen all that precedes the next pod.
+        unchanged_since_ns: the scheduler's own time of the last change after which all waiting pods
+            are tried: of a node, a deletion, or the arrival of the first of them.
     """
 
     def __init__(self, client: Client, adapter: PodAdapter, set_clocks: Callable[[], int]) -> None:
         self.nodes: dict[str, str] = {}
         self.waiting: dict[str, str] = {}
         self.before_next_pod: Callable[[], None] | None = None
+        self.unchanged_since_ns = 0
         self._client = client
         self._adapter = adapter
         self._set_clocks = set_clocks
@@ -86,6 +89,8 @@ class Mirror:
 
     def put(self, obj: Object) -> None:
         """Queue the creation of an object, or the change of a Node or a PodGroup."""
+        if obj["kind"] == "Node" or not self.waiting:
+            self.unchanged_since_ns = current_time_ns()
         if obj["kind"] == "Pod":
             self._put_pod(obj)
         elif obj["kind"] == "Node":
@@ -102,6 +107,7 @@ class Mirror:
 
     def delete(self, obj: Object) -> None:
         """Queue the deletion of an object."""
+        self.unchanged_since_ns = current_time_ns()
         if obj["kind"] == "Pod":
             self.waiting.pop(obj["metadata"]["uid"], None)
             doomed = self._owned.pop(obj["metadata"]["uid"])
