@@ -164,6 +164,22 @@ def test_a_wait_of_five_minutes_on_an_executables_own_clock_is_reported(arrivals
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("lifetime_s", "warns"), [(150, False), (3600, True)])
+def test_the_five_minutes_count_for_each_pod_and_go_on_when_a_waiting_one_is_deleted(
+    lifetime_s, warns
+):
+    # Two pods or more wait at all times, and one of them is deleted every minute.
+    pods = [f"pod,first,0,{lifetime_s}s,1", "pod,last,31m,32m,1"]
+    pods += [f"pod,p{minute},{minute}m,{minute * 60 + 150}s,1" for minute in range(20)]
+    trace = "\n".join(["event,name,arrival,end,cpu", *pods, "add-node,n,30m,,64\n"])
+
+    result, _ = replay(trace, f"--scheduler={POLLING}")
+
+    assert result.exit_code == 0, result.output
+    assert (":late-retry]" in result.output) is warns
+
+
+@pytest.mark.slow
 def test_an_executable_gets_a_recorded_pod_with_a_priority_of_the_system():
     container = {"name": "dns", "image": "dns", "resources": {"requests": {"cpu": "1"}}}
     priority = {"priority": 2_000_000_000, "priorityClassName": "system-cluster-critical"}

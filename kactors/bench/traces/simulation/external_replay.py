@@ -59,9 +59,9 @@ _CLOCK_STOPPED: Final = doubt(
 )
 _LATE_RETRY: Final = doubt(
     "late-retry",
-    "pods waited for five minutes on the scheduler's own clock, which skips idle time, while no "
-    "pod ended; kube-scheduler then moves them to the back of its queue, which policies do not, "
-    "so its waits may differ from theirs for that reason alone",
+    "a pod waited for five minutes on the scheduler's own clock, which skips idle time, while no "
+    "running pod ended; kube-scheduler then moves it to the back of its queue and policies do not, "
+    "so the waits may differ for that reason alone",
 )
 _NOT_MEASURED: Final = unmeasured(
     "own-usage",
@@ -254,7 +254,7 @@ class ExternalReplay:
                 player.advance(next_ns)
 
     def _note_late_retry(self, mirror: Mirror) -> None:
-        is_due = current_time_ns() - mirror.unchanged_since_ns > _RETRY_NS
+        is_due = mirror.longest_unchanged_wait_ns() > _RETRY_NS
         if is_due and len(mirror.waiting) > 1 and _LATE_RETRY not in self.meter.notes:
             self.meter.notes.append(_LATE_RETRY)
 

@@ -40,15 +40,12 @@ class Mirror:
         nodes: the names of the nodes in the trace, by their names in the API.
         waiting: the names in the trace of the pods without a node, by the player's UIDs.
         before_next_pod: called once, when the scheduler has seen all that precedes the next pod.
-        unchanged_since_ns: the scheduler's own time of the last change after which all waiting pods
-            are tried: of a node, a deletion, or the arrival of the first of them.
     """
 
     def __init__(self, client: Client, adapter: PodAdapter, set_clocks: Callable[[], int]) -> None:
         self.nodes: dict[str, str] = {}
         self.waiting: dict[str, str] = {}
         self.before_next_pod: Callable[[], None] | None = None
-        self.unchanged_since_ns = 0
         self._client = client
         self._adapter = adapter
         self._set_clocks = set_clocks
@@ -59,6 +56,9 @@ class Mirror:
         self._owned: dict[str, list[Object]] = {}  # each pod, with a group that is its alone
         self._unwritten_nodes: set[str] = set()
         self._last_kind = ""
+        # On the scheduler's own clock: when each waiting pod came, and when room may have come.
+        self._arrivals_ns: dict[str, int] = {}
+        self._last_change_ns = 0
 
     async def install(self, manifests: Iterable[Object]) -> None:
         """Create a scheduler's own objects, CRDs and namespaces first."""
@@ -87,13 +87,18 @@ class Mirror:
         self._unwritten_nodes.clear()
         return had_writes
 
+    def longest_unchanged_wait_ns(self) -> int:
+        """Return how long a pod has waited at most since a bound pod ended or a node changed."""
+        now_ns = current_time_ns()
+        first_arrival_ns = next(iter(self._arrivals_ns.values()), now_ns)
+        return now_ns - max(first_arrival_ns, self._last_change_ns)
+
     def put(self, obj: Object) -> None:
         """Queue the creation of an object, or the change of a Node or a PodGroup."""
-        if obj["kind"] == "Node" or not self.waiting:
-            self.unchanged_since_ns = current_time_ns()
         if obj["kind"] == "Pod":
             self._put_pod(obj)
         elif obj["kind"] == "Node":
+            self._last_change_ns = current_time_ns()
             node = _api_node(obj)
             write = self._replace_node if name_of(node) in self.nodes else self._create
             self.nodes[name_of(node)] = name_of(obj)
@@ -107,10 +112,13 @@ class Mirror:
 
     def delete(self, obj: Object) -> None:
         """Queue the deletion of an object."""
-        self.unchanged_since_ns = current_time_ns()
         if obj["kind"] == "Pod":
-            self.waiting.pop(obj["metadata"]["uid"], None)
-            doomed = self._owned.pop(obj["metadata"]["uid"])
+            uid = obj["metadata"]["uid"]
+            if uid in self.waiting:
+                del self.waiting[uid], self._arrivals_ns[uid]
+            else:
+                self._last_change_ns = current_time_ns()
+            doomed = self._owned.pop(uid)
         elif obj["kind"] == "Node":
             doomed = [node := _api_node(obj)]
             del self.nodes[name_of(node)]
@@ -128,7 +136,7 @@ class Mirror:
 
         Preemption prefers the victims that have started last, and Volcano takes only running ones.
         """
-        del self.waiting[uid]
+        del self.waiting[uid], self._arrivals_ns[uid]
         status = {"phase": "Running", "startTime": format_time(self._set_clocks())}
         self._writes.append(partial(self._patch, self._owned[uid][0], {"status": status}, "status"))
 
@@ -143,6 +151,7 @@ class Mirror:
             gang_size = self._gang_sizes[f"{namespace}/{valid_name(gang, _DNS_LABEL)}"]
         pod, needed = self._adapter.adapted({**obj, "metadata": metadata, "spec": spec}, gang_size)
         self.waiting[uid] = name_of(obj)
+        self._arrivals_ns[uid] = current_time_ns()
         self._owned[uid] = [pod, *(part for part in needed if not gang and namespace_of(part))]
         self._writes.extend(partial(self._ensure, part) for part in needed)
         self._writes.append(partial(self._create, pod))
