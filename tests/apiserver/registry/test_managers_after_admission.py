@@ -75,8 +75,8 @@ def test_a_change_of_managed_fields_does_not_reach_objects_that_share_them(chang
     )
 
     def owns_x(obj: Object) -> bool:
-        (entry,) = (each for each in obj["metadata"]["managedFields"] if each["manager"] == "me")
-        return "f:x" in entry["fieldsV1"]["f:data"]
+        entries = {entry["manager"]: entry for entry in obj["metadata"]["managedFields"]}
+        return "f:x" in entries["me"]["fieldsV1"]["f:data"]
 
     async def story(api: Api) -> None:
         async def create(name: str) -> Object:
