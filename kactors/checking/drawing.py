@@ -16,6 +16,7 @@ from kactors.checking.layout import LANE, Bar, Layout, lay_out
 from kactors.checking.linearizability import Check, Failure, Verdict
 from kactors.checking.transactions import Anomaly
 from kactors.html_page import BASE_STYLE, html_page
+from kactors.plain_text import counted
 
 #: Maximum operations drawn (those that end last), and maximum listed.
 MOST_DRAWN = 160
@@ -56,7 +57,7 @@ def _draw_failure(failure: Failure) -> str:
         blocked=escape(f"{failure.blocked.action} → {failure.blocked.answer}"),
         client=escape(failure.blocked.client),
         state=escape(failure.state),
-        count=f"{len(failure.linearization):,}",
+        operations=counted(len(failure.linearization), "operation"),
         until=f"{failure.until_ns:,}",
         left_out=left_out,
         lanes=_draw_lane_names(layout),
@@ -146,7 +147,7 @@ _NOTHING = "<p>There is no failure to draw.</p>"
 
 _FAILURE = Template("""
 <p><strong class=blockedtext>$client: $blocked</strong> cannot be placed. After the longest order
-found ($count operations) <strong>$state</strong>, and no other order explains what had been
+found ($operations) <strong>$state</strong>, and no other order explains what had been
 answered by $until ns either.</p>
 $left_out
 <div class=frame>$lanes<div class=scroll>$drawing</div></div>

@@ -87,6 +87,12 @@ def test_reads_of_one_instant_may_not_disagree() -> None:
     assert "get 'x' -> 1" in str(outcome.failure)
 
 
+def test_an_order_of_one_operation_is_named_in_the_singular() -> None:
+    outcome = check([op(Put("x", 1), 0, 1), op(Get("x"), 2, 3, None, client="b")])
+
+    assert "fits the others, 1 operation, 'x' is 1" in str(outcome.failure)
+
+
 def test_an_unknown_write_may_happen_late_or_never() -> None:
     """The same lost put explains an old value now, and a new value much later."""
     lost = op(Put("x", 2), 5, None)
