@@ -24,8 +24,8 @@ from kactors.bench.meters.algorithm import AlgorithmRun
 from kactors.bench.meters.end_to_end import EndToEndRun
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.workloads.cases import workload_of
-from kactors.garbage import frozen_heap
-from kactors.preloading import preload
+from kactors.interpreter.garbage import frozen_heap
+from kactors.interpreter.preloading import preload
 
 NODES: Final = 100
 #: Without the plain form, which `kactors.bench.run_workload` measures before the algorithm.

@@ -20,7 +20,7 @@ import click
 from rich.console import Console
 from rich.table import Table
 
-from kactors import platforms
+from kactors.system import platforms
 
 Measure = Callable[[], float]
 """Runs once and returns what it measured: nanoseconds a call, events a second, ..."""

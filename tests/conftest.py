@@ -21,11 +21,11 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
-from kactors import platforms
 from kactors.faults.untested import UntestedWarning, report_pending
 from kactors.forks.forked_process import in_copy
-from kactors.preloading import modules_on_demand, preload
+from kactors.interpreter.preloading import modules_on_demand, preload
 from kactors.runtime.sim.huge_pages import heap_ranges
+from kactors.system import platforms
 from tests.seeds import PROFILE, usually
 
 pytest_plugins = ["tests.leaks", "tests.codes", "tests.checks"]

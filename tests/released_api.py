@@ -32,7 +32,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.exports import exported_names
+from kactors.interpreter.exports import exported_names
 
 ROOT: Final = "kactors."
 _BY_POSITION: Final = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)

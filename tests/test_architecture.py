@@ -6,7 +6,7 @@ from importlib import import_module
 from pathlib import Path
 
 from kactors import PUBLIC_MODULES
-from kactors.exports import exported_names
+from kactors.interpreter.exports import exported_names
 
 ROOT = Path(__file__).parents[1]
 FILES = re.compile(r"`([\w./]+\.py)`")

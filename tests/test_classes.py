@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from kactors import classes
+from kactors.interpreter import classes
 
 
 def behaviour(decorator, options, own):

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from kactors.garbage import paused_collector, rare_collections, restored_thresholds
+from kactors.interpreter.garbage import paused_collector, rare_collections, restored_thresholds
 from kactors.runtime import sim
 
 

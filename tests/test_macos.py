@@ -149,7 +149,7 @@ def test_a_busy_worker_ends_with_its_parent():
 
 _OWN_PROCESS = """
 import os, socket
-from kactors import platforms
+from kactors.system import platforms
 state = platforms.all_processes()[os.getpid()]
 assert (state.parent, state.session) == (os.getppid(), os.getsid(0)) and state.cpu_seconds > 0
 assert platforms.process_state(2**22 + 1) is None

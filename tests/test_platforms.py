@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from kactors import platforms
+from kactors.system import platforms
 
 PACKAGE = Path(platforms.__file__).parent
 #: These run executables or real containers, or describe the inside of a container.

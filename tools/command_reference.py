@@ -10,12 +10,12 @@ from textwrap import dedent
 
 import click
 
+from kactors.cli.chaos.run_release import RunCommand
 from kactors.cli.main import GROUPS, main
-from kactors.cli.run_release import RunCommand
+from kactors.console.search_options import SEARCH_OPTIONS
 from kactors.faults.names import EARLIER_NAMES, MEANINGS
 from kactors.faults.vocabulary import VOCABULARY
 from kactors.scenario.storms.storm import storm_fault_names
-from kactors.search_options import SEARCH_OPTIONS
 from kactors.testing.maelstrom.nemesis import FAULTS as MAELSTROM_FAULTS
 from kactors.testing.raft.schedules.fault_choice import NAMES as RAFT_FAULTS
 

@@ -17,7 +17,7 @@ from types import UnionType
 from typing import Any, Final, get_args
 
 from kactors import PUBLIC_MODULES
-from kactors.exports import exported_names
+from kactors.interpreter.exports import exported_names
 from tools.internal_members import internal_members_of
 from tools.source_types import field_types, parameter_types
 

@@ -14,7 +14,7 @@ from itertools import chain
 from typing import Any, Final, TypeAlias
 
 from kactors import PUBLIC_MODULES
-from kactors.exports import exported_names
+from kactors.interpreter.exports import exported_names
 
 _Function: TypeAlias = ast.FunctionDef | ast.AsyncFunctionDef
 #: A longer definition would be harder to read in a signature than the name of its alias.

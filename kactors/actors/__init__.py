@@ -75,7 +75,7 @@ from kactors.actors.system_messages import Inspect as Inspect
 from kactors.actors.system_messages import SystemReport as SystemReport
 from kactors.actors.timer import Timer as Timer
 from kactors.actors.world_host import WorldHost as WorldHost
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 from kactors.transport.envelope import Address as Address
 
 if TYPE_CHECKING:

@@ -14,10 +14,10 @@ from types import MappingProxyType, SimpleNamespace, UnionType
 from typing import Any, Final, TypeVar, Union, get_args, get_origin, get_type_hints
 from weakref import WeakKeyDictionary
 
-from kactors import classes
 from kactors.actors.errors import HandlerError
 from kactors.actors.reply_types import check_reply_type
 from kactors.actors.request import Request, StreamRequest
+from kactors.interpreter import classes
 from kactors.wire import EncodeError, tag_of
 
 FunctionT = TypeVar("FunctionT", bound=Callable[..., Any])

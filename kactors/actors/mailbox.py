@@ -8,9 +8,9 @@ from typing import Any, Final, Generic, TypeVar
 
 import attrs
 
-from kactors import classes
 from kactors.actors.errors import MailboxFullError
 from kactors.actors.supervision import at_least
+from kactors.interpreter import classes
 from kactors.runtime import Waiter, waiter
 
 T = TypeVar("T")

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 
 import attrs
 
-from kactors import classes
 from kactors.actors.system_messages import SYSTEM, Headers
+from kactors.interpreter import classes
 from kactors.transport.envelope import Address, Envelope
 from kactors.wire import tag_of
 

@@ -5,11 +5,11 @@ from typing import Any, Protocol, TypeVar
 
 import attrs
 
-from kactors import classes
 from kactors.actors.errors import AddressError
 from kactors.actors.outgoing import Outgoing
 from kactors.actors.request import Request, StreamRequest
 from kactors.actors.stream_reader import StreamReader
+from kactors.interpreter import classes
 from kactors.transport.envelope import Address
 
 AnswerT = TypeVar("AnswerT")

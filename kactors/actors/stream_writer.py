@@ -21,10 +21,10 @@ from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, NoReturn, Typ
 
 import attrs
 
-from kactors import classes
 from kactors.actors.errors import PolicyError, StreamBrokenError
 from kactors.actors.large_messages import ENVELOPE_BYTES_MAX, LARGE_LIMITS, EventPart, parts_of
 from kactors.actors.supervision import above, at_least
+from kactors.interpreter import classes
 from kactors.runtime import CancelScope, Waiter, checkpoint, move_on_after, waiter
 from kactors.transport.envelope import Address, Kind
 from kactors.wire import EncodeError, encode

@@ -11,8 +11,8 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors.errors import PolicyError
+from kactors.interpreter import classes
 from kactors.runtime import Random
 
 Validator = Callable[[Any, Any, Any], None]

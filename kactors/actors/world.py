@@ -14,9 +14,9 @@ from kactors.actors.shortcuts.ways import Shortcuts
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
 from kactors.actors.world_host import Injectable, WorldHost, zones_of
+from kactors.console.plain_text import listed
 from kactors.evidence.digest import Digest
 from kactors.evidence.trace import Level, Recorder
-from kactors.plain_text import listed
 from kactors.runtime.probes import Probes, probing
 from kactors.runtime.sim import Simulation
 from kactors.runtime.sim.hardware import SimHardware

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 import attrs
 
-from kactors import classes
 from kactors.actors.actor import Actor
 from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.errors import GaveUpError, NameTakenError, leaves
 from kactors.actors.supervision import RestartPolicy
 from kactors.actors.system import System
 from kactors.evidence.trace import Recorder
+from kactors.interpreter import classes
 from kactors.runtime import Host
 from kactors.runtime.interface import name_of
 

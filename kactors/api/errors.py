@@ -19,11 +19,11 @@ Source: kubernetes apimachinery pkg/api/errors/errors.go; the reasons are of met
 from collections.abc import Iterable, Sequence
 from typing import Any, ClassVar
 
-from kactors import classes
 from kactors.api.field_errors import FieldError, aggregate_texts
 from kactors.api.go_text import printed
 from kactors.api.objects import Object
 from kactors.errors import KactorsError
+from kactors.interpreter import classes
 
 #: Maximum characters of causes in an error message: a request may have any number.
 _SHOWN_MAX = 1 << 20

@@ -11,8 +11,8 @@ from contextvars import ContextVar
 from enum import Enum
 from typing import Any, Final
 
-from kactors import classes
 from kactors.api.go_text import json_text, number_text, quoted
+from kactors.interpreter import classes
 
 
 class FieldErrorType(Enum):

@@ -11,9 +11,9 @@ from operator import attrgetter
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import MalformedSelector
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 
 _OPERATOR = re.compile("!=|==?")
 #: Maximum length of a cached selector: thousands of longer ones would fill the memory.

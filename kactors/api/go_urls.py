@@ -10,8 +10,8 @@ from urllib.parse import quote, unquote, unquote_to_bytes
 
 import attrs
 
-from kactors import classes
 from kactors.api.go_text import quoted
+from kactors.interpreter import classes
 
 _SCHEME: Final = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*):")
 _BAD_ESCAPE: Final = re.compile(r"%(?![0-9A-Fa-f]{2}).{0,2}", re.DOTALL)

@@ -10,11 +10,11 @@ from typing import Final, Protocol
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import MalformedSelector
 from kactors.api.field_errors import FieldError, aggregate, invalid, not_supported
 from kactors.api.names import is_label_value, is_qualified_name
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 
 # The grammar of label selectors in text.
 #

@@ -16,8 +16,8 @@ import attrs
 from kactors.api.manifests import MANIFEST_SUFFIXES
 from kactors.api.other_tools import other_tool_advice
 from kactors.api.registry import REGISTRY
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.wire.documents import BYTES_MAX, MalformedDocument, decoded, read_documents
 
 NAMED_MAX: Final = 5

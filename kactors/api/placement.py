@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
-from kactors import classes
 from kactors.api.errors import MalformedSelector
 from kactors.api.labels import LabelSelector, Requirement
 from kactors.api.objects import Object, field
+from kactors.interpreter import classes
 
 _OPERATORS = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": "!", "Gt": "gt",
               "Lt": "lt"}  # fmt: skip

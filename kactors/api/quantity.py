@@ -14,8 +14,8 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import MalformedQuantity
+from kactors.interpreter import classes
 
 _NANO = 10**9
 _POWERS: tuple[int, ...] = tuple(10**power for power in range(41))

@@ -11,12 +11,12 @@ from functools import cache
 from importlib.resources import files
 from typing import Final
 
-from kactors import classes
 from kactors.api.errors import UnknownKind
 from kactors.api.features import MINOR, PATCHES
 from kactors.api.kinds import ALL
 from kactors.api.objects import Object
 from kactors.api.resource import Resource
+from kactors.interpreter import classes
 
 
 class Registry:

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import qualified
 from kactors.api.field_errors import FieldError, invalid
 from kactors.api.fields import Getter
@@ -18,6 +17,7 @@ from kactors.api.labels import LabelSelector
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field, put
 from kactors.api.strategy import Strategy
+from kactors.interpreter import classes
 
 if TYPE_CHECKING:
     from kactors.api.schema import Conformed

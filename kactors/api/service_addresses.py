@@ -8,9 +8,9 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.field_errors import FieldError, invalid
 from kactors.api.objects import Object, field
+from kactors.interpreter import classes
 
 IPV4: Final = "IPv4"
 IPV6: Final = "IPv6"

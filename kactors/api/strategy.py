@@ -16,7 +16,6 @@ from typing import ClassVar, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.features import MINOR, enabled
 from kactors.api.field_errors import FieldError, invalid
 from kactors.api.meta import name_of
@@ -27,6 +26,7 @@ from kactors.api.validation.metadata import (
     validate_object_meta_update,
     validate_standard_finalizers,
 )
+from kactors.interpreter import classes
 
 _KEPT_FOR_STATUS = ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp")
 

@@ -8,7 +8,7 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime import Random
 
 #: Draws stay within this many standard deviations, so that no run waits for a freak value.

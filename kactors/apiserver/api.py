@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 import attrs
 
-from kactors import classes
 from kactors.api.codec import decode_request, encode
 from kactors.api.errors import (
     ApiError,
@@ -67,6 +66,7 @@ from kactors.apiserver.storage import ETCD_ERRORS, Planned, to_api_error
 from kactors.apiserver.subresources.binding import of_pod
 from kactors.apiserver.subresources.container_streams import CONNECTIONS, connect
 from kactors.apiserver.subresources.proxy import PROXIED, locate
+from kactors.interpreter import classes
 from kactors.runtime import current_time, sleep
 from kactors.wire import evolve
 

@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import TOO_LARGE_RESOURCE_VERSION, Cause, ServiceUnavailable, Timeout
 from kactors.api.objects import Object
 from kactors.api.registry import Registry
@@ -17,6 +16,7 @@ from kactors.apiserver.cache.etcd_reflector import EtcdReflector
 from kactors.apiserver.cache.watch_cache import Caches, WatchCache
 from kactors.apiserver.errors import CacheNotFresh
 from kactors.apiserver.storage import Storage, Stored, key_of, name_in, prefix_of
+from kactors.interpreter import classes
 from kactors.runtime import Random
 
 if TYPE_CHECKING:

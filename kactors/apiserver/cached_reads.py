@@ -5,7 +5,6 @@ first sends a `CachedRead`, which is answered without waiting. If that is imposs
 sends an `ApiRequest` instead.
 """
 
-from kactors import classes
 from kactors.api.requests import ApiResponse
 from kactors.apiserver.api import Api
 from kactors.apiserver.audit.policy import NONE, AuditedRequest, Policy
@@ -15,6 +14,7 @@ from kactors.apiserver.filters import Handlers
 from kactors.apiserver.flow_control.flow_control import RequestAttributes
 from kactors.apiserver.handlers.served_fields import hides_fields
 from kactors.apiserver.messages import CachedRead
+from kactors.interpreter import classes
 
 #: The response to a read that needs a full `ApiRequest`.
 NOT_AT_ONCE = ApiResponse(0)

@@ -9,7 +9,6 @@ Source: ``pkg/registry/core/componentstatus/rest.go`` of Kubernetes.
 
 from typing import Final
 
-from kactors import classes
 from kactors.api.codec import encode
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.objects import Object, field
@@ -20,6 +19,7 @@ from kactors.apiserver.cache.watch_cache import check_fields
 from kactors.apiserver.errors import UnknownMethod
 from kactors.apiserver.options import ListOptions
 from kactors.apiserver.storage import ETCD_ERRORS
+from kactors.interpreter import classes
 
 _PLURAL: Final = "componentstatuses"
 _LEASED: Final = {"controller-manager": "kube-controller-manager", "scheduler": "kube-scheduler"}

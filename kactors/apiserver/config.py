@@ -7,7 +7,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.features import MINOR
 from kactors.apiserver.admission.chain import PLUGINS
 from kactors.apiserver.admission.configuration import (
@@ -23,6 +22,7 @@ from kactors.apiserver.errors import BadServerConfig
 from kactors.apiserver.flow_control.flow_control import FlowControlConfig
 from kactors.apiserver.handlers.watch import WatchTimes
 from kactors.apiserver.registry.quotas import LimitedResource
+from kactors.interpreter import classes
 from kactors.transport.envelope import Address
 
 #: Upstream's ``--event-ttl``.

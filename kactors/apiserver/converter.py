@@ -9,12 +9,12 @@ Source: ``pkg/apiserver/conversion`` of k8s.io/apiextensions-apiserver.
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.errors import InternalError
 from kactors.api.meta import annotations_of, labels_of
 from kactors.api.objects import Object, field
 from kactors.api.resource import Conversion, Resource
 from kactors.apiserver.webhook_client import ResolveService, WebhookFailed, ask
+from kactors.interpreter import classes
 
 _TIMEOUT_SECONDS: Final = 30
 

@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from kactors import classes
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch
 from kactors.apiserver.api import Api
 from kactors.apiserver.audit.auditor import AuditConfig, Auditor
@@ -19,6 +18,7 @@ from kactors.apiserver.handlers.create_all import create_all
 from kactors.apiserver.handlers.watch import Sink
 from kactors.apiserver.messages import CheckPath
 from kactors.apiserver.request_info import attributes_of
+from kactors.interpreter import classes
 from kactors.runtime import current_time
 
 if TYPE_CHECKING:

@@ -13,7 +13,6 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-from kactors import classes
 from kactors.api import costs
 from kactors.api.requests import DISCARD, ApiRequest, ApiResponse, ApiWatch, WatchBatch, WatchEvent
 from kactors.api.resource import Resource
@@ -24,6 +23,7 @@ from kactors.apiserver.cache.watch_cache import Selection, WatchCache, select
 from kactors.apiserver.handlers.get import list_objects
 from kactors.apiserver.handlers.watch import Sink
 from kactors.apiserver.options import ListOptions
+from kactors.interpreter import classes
 from kactors.runtime import sleep
 from kactors.runtime.hardware import Hardware, Process
 from kactors.transport.envelope import Address

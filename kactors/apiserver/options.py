@@ -9,7 +9,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import ApiError, BadRequest, Invalid, MalformedSelector
 from kactors.api.features import MINOR, enabled
 from kactors.api.field_errors import (
@@ -24,6 +23,7 @@ from kactors.api.fields import EVERY_FIELD, FieldSelector
 from kactors.api.labels import EVERYTHING, LabelSelector
 from kactors.api.objects import Object
 from kactors.api.schema import conform
+from kactors.interpreter import classes
 
 NOT_OLDER_THAN: Final = "NotOlderThan"
 EXACT: Final = "Exact"

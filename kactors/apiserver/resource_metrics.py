@@ -12,7 +12,6 @@ Source: metrics-server pkg/api/pod.go, node.go; https://github.com/kubernetes-si
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.actors.errors import RequestError
 from kactors.actors.requester import Requester
 from kactors.api.codec import encode
@@ -28,6 +27,7 @@ from kactors.apiserver.backend import Backend
 from kactors.apiserver.cache.watch_cache import select
 from kactors.apiserver.errors import UnknownMethod
 from kactors.apiserver.options import ListOptions
+from kactors.interpreter import classes
 from kactors.runtime import open_nursery
 from kactors.transport.envelope import Address
 

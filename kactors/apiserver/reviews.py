@@ -7,7 +7,6 @@ Source: ``pkg/registry/authorization`` and ``pkg/registry/authentication`` of Ku
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.codec import encode
 from kactors.api.errors import BadRequest, Invalid, Unauthorized
 from kactors.api.features import MINOR, enabled
@@ -26,6 +25,7 @@ from kactors.apiserver.authorization.authorizer import Authorizer
 from kactors.apiserver.errors import TokenEnded
 from kactors.apiserver.handlers.bodies import read_body
 from kactors.apiserver.request_info import field_selector_of
+from kactors.interpreter import classes
 
 _AUTHORIZATION: Final = "authorization.k8s.io"
 

@@ -12,7 +12,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from kactors import classes
 from kactors.actors.actor import Actor
 from kactors.actors.stream_reader import StreamReader
 from kactors.api.errors import AlreadyExists, ApiError, NotFound, ServiceUnavailable
@@ -28,6 +27,7 @@ from kactors.apiserver.registry.object_store import ObjectStore
 from kactors.apiserver.registry.service_ranges import address_object
 from kactors.apiserver.registry.write import Write
 from kactors.apiserver.subresources.proxy import behind_service
+from kactors.interpreter import classes
 from kactors.runtime import EndOfChannel, checkpoint
 from kactors.transport.envelope import Address
 from kactors.transport.streams import (

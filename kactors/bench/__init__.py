@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.bench.results.record import WorkloadRecord as WorkloadRecord

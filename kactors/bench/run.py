@@ -17,8 +17,8 @@ from kactors.bench.workloads.thresholds import (
     threshold_of,
 )
 from kactors.evidence.notice import Notice
-from kactors.garbage import frozen_heap
-from kactors.preloading import preload
+from kactors.interpreter.garbage import frozen_heap
+from kactors.interpreter.preloading import preload
 
 METERS: Final = (ALGORITHM, "end-to-end", LIVE)
 

@@ -7,7 +7,7 @@ and writes it atomically.
 from collections.abc import Iterator, MutableMapping
 from typing import TypeAlias
 
-from kactors import classes
+from kactors.interpreter import classes
 
 Key: TypeAlias = str | bytes
 #: The value of a key; ``None`` stands for a missing key.

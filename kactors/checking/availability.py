@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 
 _MOST_CLIENTS: Final = 3
 #: Maximum problems reported for a service.

@@ -15,8 +15,8 @@ from kactors.checking.isolation import Isolation
 from kactors.checking.layout import LANE, Bar, Layout, lay_out
 from kactors.checking.linearizability import Check, Failure, Verdict
 from kactors.checking.transactions import Anomaly
-from kactors.html_page import BASE_STYLE, html_page
-from kactors.plain_text import counted
+from kactors.console.html_page import BASE_STYLE, html_page
+from kactors.console.plain_text import counted
 
 #: Maximum operations drawn (those that end last), and maximum listed.
 MOST_DRAWN = 160

@@ -25,7 +25,7 @@ from kactors.checking.prefix import shortest_prefix
 from kactors.checking.search import OutOfBudget, SearchBudget, search
 from kactors.checking.symptoms import reads_of_unwritten_values, symptom_of
 from kactors.checking.timeline import with_usable_numbers
-from kactors.plain_text import counted
+from kactors.console.plain_text import counted
 
 #: Steps of a model that `check` takes before it gives up: some ten seconds, some 300 MB at worst.
 DEFAULT_BUDGET = 2_000_000

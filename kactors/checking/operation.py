@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from kactors import classes
 from kactors.checking.actions import Get
+from kactors.interpreter import classes
 
 _MILLISECOND: Final = 1_000_000
 

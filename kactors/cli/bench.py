@@ -18,10 +18,10 @@ from kactors.bench.command.options import (
     BenchDisplay,
     BenchOptions,
 )
-from kactors.cli.options import json_file_option, kubernetes_option, seed_option
-from kactors.cli.output import OutputPath, echo, echo_table
-from kactors.cli.progress import Terminal
-from kactors.cli.shared_options import (
+from kactors.cli.common.options import json_file_option, kubernetes_option, seed_option
+from kactors.cli.common.output import OutputPath, echo, echo_table
+from kactors.cli.common.progress import Terminal
+from kactors.cli.common.shared_options import (
     accept_options,
     given_options,
     is_given,
@@ -30,8 +30,8 @@ from kactors.cli.shared_options import (
     report_option,
     warn_given,
 )
+from kactors.console.safe_output import printable
 from kactors.evidence.acceptance import Acceptance
-from kactors.safe_output import printable
 
 #: The names of `kactors.bench.workloads.cases.CASES` and `kactors.bench.run.METERS`, which load
 #: slowly.

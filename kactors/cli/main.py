@@ -8,14 +8,15 @@ from typing import Any, Final
 
 import click
 
-from kactors import __version__, platforms
-from kactors.cli.output import echo
+from kactors import __version__
+from kactors.cli.common.output import echo
+from kactors.console.safe_output import printable
 from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
 from kactors.evidence.verdict import EXIT_STATUS
-from kactors.garbage import collect_rarely_in_command, loading_modules
-from kactors.safe_output import printable
-from kactors.signals import no_lost_ctrl_c, sigterm_as_ctrl_c
+from kactors.interpreter.garbage import collect_rarely_in_command, loading_modules
+from kactors.system import platforms
+from kactors.system.signals import no_lost_ctrl_c, sigterm_as_ctrl_c
 
 #: The three main uses, whose commands ``kactors --help`` describes in a line each.
 USES: Final[Mapping[str, tuple[str, ...]]] = {
@@ -37,10 +38,20 @@ EXTRAS: Final[Mapping[str, tuple[str, ...]]] = {
     "Run a live etcd": ("etcd", "etcdctl"),
 }
 GROUPS: Final = {**USES, **OTHERS, **EXTRAS}
-#: Command -> the module and the name in it, where that is not the command's own.
+#: The package of each command, in which the command's module has the command's name.
+_PACKAGES: Final[Mapping[str, tuple[str, ...]]] = {
+    "cli": ("bench",),
+    "cli.chaos": ("run", "hunt", "replay", "shrink", "list", "why", "verify", "corpus"),
+    "cli.protocols": ("raft", "store", "maelstrom", "check", "mutants"),
+    "cli.operators": ("perturb", "compare"),
+    "cli.exploration": ("play", "whatif", "explain"),
+    "cli.live_cluster": ("up", "join", "get", "apply", "delete", "kubeconfig", "certs"),
+    "cli.live_etcd": ("etcd", "etcdctl"),
+}
+#: The function of each command, as ``module:name``.
 COMMANDS: Final[Mapping[str, str]] = {
-    name: f"kactors.cli.{name}:{'show_list' if name == 'list' else name}"
-    for names in GROUPS.values()
+    name: f"kactors.{package}.{name}:{'show_list' if name == 'list' else name}"
+    for package, names in _PACKAGES.items()
     for name in names
 }
 _SUMMARY_MAX: Final = 70
@@ -77,7 +88,7 @@ class LazyGroup(click.Group):
         collect_rarely_in_command()
         module, _, name = reference.partition(":")
         with loading_modules():
-            from kactors.cli.frame import framed  # --help does without it
+            from kactors.cli.common.frame import framed  # --help does without it
 
             command = getattr(import_module(module), name)
         assert isinstance(command, click.Command), f"{reference} is not a command"

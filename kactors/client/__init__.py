@@ -40,7 +40,7 @@ from kactors.client.resource_client import ResourceClient as ResourceClient
 from kactors.client.resources import GroupVersionResource as GroupVersionResource
 from kactors.client.rest import Client as Client
 from kactors.client.workqueue import WorkQueue as WorkQueue
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.api.errors import AlreadyExists as AlreadyExists

@@ -43,8 +43,8 @@ from typing import Final, Protocol
 
 import attrs
 
-from kactors import classes
 from kactors.client.connection import Connection
+from kactors.interpreter import classes
 from kactors.runtime import Random, current_time
 from kactors.transport.envelope import Address
 

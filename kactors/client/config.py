@@ -5,11 +5,11 @@ from typing import Any, TypeVar
 
 import attrs
 
-from kactors import classes
 from kactors.actors.supervision import above, at_least
 from kactors.api.features import MINOR
 from kactors.api.requests import ApiRequest
 from kactors.client.balancer import PING_SECONDS, is_never_down
+from kactors.interpreter import classes
 from kactors.transport.envelope import Address
 
 AnswerT = TypeVar("AnswerT")

@@ -11,7 +11,6 @@ Source: kubernetes ``pkg/controller/controller_utils.go`` (``RealPodControl``) a
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.meta import controller_ref, is_controlled_by, name_of, namespace_of, uid_of
 from kactors.api.names import generate_name
@@ -19,6 +18,7 @@ from kactors.api.objects import Object, deep_copy
 from kactors.client.errors import ClientError, WriteOutcomeUnknown
 from kactors.client.events import NORMAL, WARNING, EventRecorder
 from kactors.client.rest import Client
+from kactors.interpreter import classes
 from kactors.runtime import Random, current_time, open_nursery
 from kactors.runtime.probes import declare, sometimes
 

@@ -12,7 +12,6 @@ Source: controller-runtime ``pkg/internal/controller/controller.go``; kubernetes
 from collections.abc import Callable, Iterable
 from typing import ClassVar, Final
 
-from kactors import classes
 from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api import costs
@@ -38,6 +37,7 @@ from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
 from kactors.client.session import Guard
 from kactors.client.workqueue import WorkQueue
+from kactors.interpreter import classes
 from kactors.runtime import cancelled_class, open_nursery
 from kactors.wire import message
 

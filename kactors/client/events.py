@@ -10,7 +10,6 @@ from zlib import crc32
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.meta import name_of, namespace_of, object_reference
 from kactors.api.objects import Object
@@ -18,6 +17,7 @@ from kactors.api.times import format_time
 from kactors.client.errors import ClientError
 from kactors.client.rate_limiter import BucketRateLimiter
 from kactors.client.rest import Client
+from kactors.interpreter import classes
 from kactors.runtime import Event, current_host, current_time, open_nursery, sleep
 
 # Event correlation: similar events are combined, equal ones counted, floods cut off.

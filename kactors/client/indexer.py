@@ -6,10 +6,10 @@ Source: client-go ``tools/cache/store.go``, ``index.go``, ``thread_safe_store.go
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
 
-from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import labels_of, namespace_of, owner_of_controller
 from kactors.api.objects import Object, field
+from kactors.interpreter import classes
 
 IndexFunction = Callable[[Object], Iterable[str]]
 """Returns the values under which an object is to be found; reads nothing but the object."""

@@ -15,7 +15,6 @@ from typing import NoReturn, Protocol, runtime_checkable
 
 import attrs
 
-from kactors import classes
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, uid_of
@@ -26,6 +25,7 @@ from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
 from kactors.client.watch import DELETED, WatchEvent
+from kactors.interpreter import classes
 from kactors.runtime import (
     CancelScope,
     Event,

@@ -35,7 +35,6 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors.supervision import above
 from kactors.api.errors import ApiError, Conflict, NotFound
 from kactors.api.objects import Object, field
@@ -45,6 +44,7 @@ from kactors.client.events import NORMAL, EventRecorder
 from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
 from kactors.evidence.notice import Notice
+from kactors.interpreter import classes
 from kactors.runtime import (
     CancelScope,
     current_host,

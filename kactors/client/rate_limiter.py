@@ -8,7 +8,7 @@ from typing import Generic, Protocol, TypeVar
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime import Random, current_time
 
 ItemT = TypeVar("ItemT", bound=Hashable)

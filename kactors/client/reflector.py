@@ -28,7 +28,6 @@ from typing import Final, NoReturn, Protocol
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import (
     TOO_LARGE_RESOURCE_VERSION,
     ApiError,
@@ -46,6 +45,7 @@ from kactors.client.rate_limiter import Backoff
 from kactors.client.resource_client import ObjectList, ResourceClient
 from kactors.client.session import RETRIES_MAX
 from kactors.client.watch import BOOKMARK, WatchEvent
+from kactors.interpreter import classes
 from kactors.runtime import Random, current_time, sleep
 from kactors.runtime.probes import declare, sometimes
 

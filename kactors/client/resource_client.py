@@ -4,7 +4,6 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Final, Literal, TypeAlias
 
-from kactors import classes
 from kactors.api.codec import decode, encode_value
 from kactors.api.errors import ApiError, Expired, from_status
 from kactors.api.fields import FieldSelector
@@ -26,6 +25,7 @@ from kactors.client.resources import (
 )
 from kactors.client.session import READS, Guard, Session
 from kactors.client.watch import Watch
+from kactors.interpreter import classes
 from kactors.wire import maker
 
 _request: Final = maker(ApiRequest)

@@ -4,13 +4,13 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, Final
 
-from kactors import classes
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
+from kactors.interpreter import classes
 
 
 @classes.frozen(cache_hash=True)

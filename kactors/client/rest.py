@@ -11,7 +11,6 @@ from typing import Final, TypeVar
 
 import attrs
 
-from kactors import classes
 from kactors.actors.requester import Requester
 from kactors.api.errors import Conflict
 from kactors.api.requests import ApiRequest, ApiResponse
@@ -19,6 +18,7 @@ from kactors.client.config import ClientConfig
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import GroupVersionResource, Revisions, find_resource
 from kactors.client.session import Guard, Session
+from kactors.interpreter import classes
 from kactors.runtime import sleep
 
 

@@ -4,7 +4,6 @@ import math
 from collections.abc import Callable
 from typing import Final, Self
 
-from kactors import classes
 from kactors.actors.errors import NoSuchActorError, NotRunningError, RequestError, StreamBrokenError
 from kactors.actors.stream_reader import StreamReader
 from kactors.api.codec import decode
@@ -14,6 +13,7 @@ from kactors.api.requests import ApiWatch, WatchBatch
 from kactors.client.balancer import MOMENT, Attempt, ReplicaLiveness
 from kactors.client.errors import ConnectionLost, WatchBroken, WatchRefused
 from kactors.client.session import Session
+from kactors.interpreter import classes
 from kactors.runtime import EndOfChannel, current_time
 from kactors.wire.construct import maker
 

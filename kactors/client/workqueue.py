@@ -22,9 +22,9 @@ from collections.abc import Hashable
 from heapq import heappop, heappush
 from typing import Generic, TypeVar
 
-from kactors import classes
 from kactors.client.errors import ShutDown
 from kactors.client.rate_limiter import RateLimiter
+from kactors.interpreter import classes
 from kactors.runtime import Waiter, checkpoint, current_time_ns, waiter
 from kactors.runtime.clock import NANOSECONDS
 

@@ -11,7 +11,7 @@ Users can import all they need from this package, which loads modules on demand.
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.cluster.custom_components import CustomPlugin as CustomPlugin

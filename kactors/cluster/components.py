@@ -5,7 +5,6 @@ from functools import partial
 
 import attrs
 
-from kactors import classes
 from kactors.actors import Actor
 from kactors.actors.supervision import above, at_least
 from kactors.api.errors import MalformedQuantity
@@ -75,6 +74,7 @@ from kactors.controllers.root_ca_publisher import RootCACertPublisher, TrustBund
 from kactors.controllers.service_account_tokens import TokensController
 from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.member import MEMBER_POLICY, EtcdMember
+from kactors.interpreter import classes
 from kactors.node.capacity import DEFAULT_CAPACITY
 from kactors.node.config import KubeletConfig
 from kactors.node.dns.server import COREDNS, coredns

@@ -7,9 +7,9 @@ from typing import Any
 
 import attrs
 
-from kactors import classes
 from kactors.api.objects import Object
 from kactors.cluster.errors import InvalidTopology
+from kactors.interpreter import classes
 from kactors.scheduler.config import PluginChoice, PointChoice, SchedulerConfig
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.framework.cycle_state import Handle

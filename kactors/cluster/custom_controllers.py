@@ -7,11 +7,11 @@ from typing import Any
 
 import attrs
 
-from kactors import classes
 from kactors.apiserver.authentication.user import admin_user, service_account_user
 from kactors.client.controller import Controller, ControllerContext
 from kactors.cluster.errors import InvalidTopology
 from kactors.cluster.plan import ActorPlan, Blueprint, HostPlan
+from kactors.interpreter import classes
 
 _WORD = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])|_")
 

@@ -13,9 +13,9 @@ from typing import Any, Final, TypeVar
 import attrs
 from attrs import AttrsInstance
 
-from kactors import classes
 from kactors.cluster.errors import InvalidTopology
 from kactors.errors import KactorsError
+from kactors.interpreter import classes
 
 ConfigT = TypeVar("ConfigT", bound=AttrsInstance)
 

@@ -11,7 +11,6 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors import Actor
 from kactors.actors.supervision import above
 from kactors.api.errors import AlreadyExists, ApiError, NotFound, UnknownKind
@@ -34,6 +33,7 @@ from kactors.client.resources import MERGE_PATCH, STRATEGIC_MERGE_PATCH, GroupVe
 from kactors.client.rest import Client
 from kactors.cloud.taint import is_uninitialised
 from kactors.controllers.node_lifecycle.decisions import NOT_READY, taints_of
+from kactors.interpreter import classes
 from kactors.node.ingress.controller import CONTROLLER, INGRESS_IMAGE, SERVICE
 from kactors.runtime import sleep
 

@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors import Actor, RestartPolicy
 from kactors.api.objects import Object
 from kactors.api.timing import Timing
@@ -20,6 +19,7 @@ from kactors.cluster.errors import InvalidTopology
 from kactors.cluster.knobs import COMPONENTS, ConfigT, configured
 from kactors.cluster.topology import Machine, Topology
 from kactors.controllers.certificates.authority import SigningAuthority
+from kactors.interpreter import classes
 from kactors.node.claimed_volumes import VolumeStore
 from kactors.node.machine import MakeRuntime, NodeMachine, simulated
 from kactors.node.proxy.dataplane import Underlay

@@ -12,7 +12,6 @@ from urllib.parse import parse_qsl, quote
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import MalformedSelector
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
@@ -26,6 +25,7 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field
 from kactors.api.pods import is_terminal
+from kactors.interpreter import classes
 
 #: Stands for the slashes of a query that is the host in an address, ``host/actor``.
 SLASH: Final = "%2F"

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from contextlib import suppress
 
-from kactors import classes
 from kactors.actors import RequestError, System, World
 from kactors.api.meta import name_of
 from kactors.api.objects import field
@@ -13,6 +12,7 @@ from kactors.cluster.addresses import apiservers
 from kactors.cluster.dns import COREDNS_NAME
 from kactors.cluster.manifests import takes_pods
 from kactors.cluster.topology import Topology
+from kactors.interpreter import classes
 
 
 @classes.frozen

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes, wire
+from kactors import wire
 from kactors.actors import World
 from kactors.api.requests import ApiRequest, ApiWatch
 from kactors.apiserver.options import EXACT
@@ -20,6 +20,7 @@ from kactors.cluster.errors import NotReady
 from kactors.cluster.observer import Observer
 from kactors.faults.watcher import tag_of
 from kactors.faults.when import matches
+from kactors.interpreter import classes
 from kactors.transport.envelope import Envelope
 from kactors.transport.hooks import Verdict
 from kactors.wire import evolve

@@ -11,8 +11,8 @@ from typing import Any, Final, cast
 
 import attrs
 
-from kactors import classes
 from kactors.cluster.errors import InvalidTopology
+from kactors.interpreter import classes
 from kactors.node.capacity import DEFAULT_CAPACITY
 
 #: The maximum that etcd recommends.

@@ -16,11 +16,11 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors import Actor, RequestError
 from kactors.actors.supervision import above
 from kactors.api.names import is_ip
 from kactors.cluster.addresses import DNS_IP
+from kactors.interpreter import classes
 from kactors.node.dns.resolver import Dialer, ResolvConf
 from kactors.node.errors import (
     ConnectionRefused,

@@ -16,7 +16,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api import costs
@@ -84,6 +83,7 @@ from kactors.controllers.ttl_after_finished import TTLAfterFinishedController
 from kactors.controllers.validating_admission_policy_status import (
     ValidatingAdmissionPolicyStatusController,
 )
+from kactors.interpreter import classes
 from kactors.runtime import sleep, sleep_forever
 from kactors.runtime.probes import declare, sometimes
 from kactors.wire import message

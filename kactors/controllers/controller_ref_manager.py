@@ -9,7 +9,6 @@ Source: kubernetes pkg/controller/controller_ref_manager.go.
 
 from collections.abc import Callable, Iterable
 
-from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     controller_ref,
@@ -21,6 +20,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 
 
 @classes.frozen

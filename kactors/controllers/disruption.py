@@ -6,7 +6,6 @@ Source: kubernetes pkg/controller/disruption/disruption.go.
 from collections.abc import Callable, Sequence
 from typing import ClassVar, Final
 
-from kactors import classes
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
@@ -30,6 +29,7 @@ from kactors.controllers.fields import scaled_value, selector_text
 from kactors.controllers.kinds import DEFINITIONS, Kinds
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.pods import DISRUPTION_TARGET, SECOND, is_ready
+from kactors.interpreter import classes
 
 DELETION_TIMEOUT: Final = 120.0
 """Seconds within which an evicted pod must begin to go; then it counts as healthy again."""

@@ -9,7 +9,6 @@ from collections.abc import Iterable, Sequence
 from math import ceil
 from typing import ClassVar, Final
 
-from kactors import classes
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
@@ -43,6 +42,7 @@ from kactors.controllers.service_endpoints import (
     uses_pod,
     with_trigger_time,
 )
+from kactors.interpreter import classes
 
 BEHIND_SECONDS: Final = 0.1
 """The delay before another look if the cache does not show the last write."""

@@ -9,7 +9,6 @@ import json
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.defaults import default_template
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.meta import (
@@ -26,6 +25,7 @@ from kactors.api.schema.conform import conform
 from kactors.api.schema.types import fill_written
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import GroupVersionResource
+from kactors.interpreter import classes
 
 REVISIONS: Final = GroupVersionResource("apps", "v1", "controllerrevisions")
 HASH_LABEL: Final = "controller-revision-hash"

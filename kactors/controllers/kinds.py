@@ -7,12 +7,12 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import is_true
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.client.informer import SharedInformer
 from kactors.client.resources import GroupVersionResource
+from kactors.interpreter import classes
 
 DEFINITIONS: Final = "customresourcedefinitions"
 _BY_KIND: Final = "kind"

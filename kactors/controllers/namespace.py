@@ -9,7 +9,6 @@ from typing import ClassVar, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import ApiError, MethodNotAllowed, NotFound
 from kactors.api.meta import (
     deletion_time_of,
@@ -32,6 +31,7 @@ from kactors.client.rest import retry_on_conflict
 from kactors.controllers.errors import ContentRemains
 from kactors.controllers.kinds import DEFINITIONS, Kinds
 from kactors.controllers.object_controller import ObjectController
+from kactors.interpreter import classes
 
 # The conditions of a namespace that is being deleted: what is left of it, and why.
 #

@@ -6,7 +6,6 @@ Source: kubernetes pkg/controller/podgc/gc_controller.go.
 from collections.abc import Collection, Iterable
 from typing import ClassVar, Final
 
-from kactors import classes
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.meta import (
     creation_time_of,
@@ -23,6 +22,7 @@ from kactors.api.times import format_time
 from kactors.client.errors import ClientError
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.pods import disruption_condition, node_of
+from kactors.interpreter import classes
 from kactors.runtime import current_time, open_nursery, sleep
 
 PERIOD_SECONDS: Final = 20.0

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable, Sequence
 from math import inf
 from typing import Any, Final
 
-from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     annotations_of,
@@ -25,6 +24,7 @@ from kactors.api.objects import Object, field
 from kactors.api.pods import is_terminal
 from kactors.api.times import parse_time
 from kactors.client.control import UIDTrackingControllerExpectations
+from kactors.interpreter import classes
 
 SECOND: Final = 10**9
 """Nanoseconds."""

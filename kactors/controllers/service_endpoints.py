@@ -7,7 +7,6 @@ Source: kubernetes staging/src/k8s.io/endpointslice/utils.go, reconciler.go; pkg
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Generic, TypeVar
 
-from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     annotations_of,
@@ -26,6 +25,7 @@ from kactors.api.times import format_time
 from kactors.client.indexer import Lister
 from kactors.client.workqueue import WorkQueue
 from kactors.controllers.pods import is_ready, node_of, ready_changed
+from kactors.interpreter import classes
 
 HEADLESS: Final = "service.kubernetes.io/headless"
 

@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from math import inf
 from typing import ClassVar, Final
 
-from kactors import classes
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.meta import get_condition, key_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
@@ -24,6 +23,7 @@ from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.client.rest import Client
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.pods import disruption_condition, node_of
+from kactors.interpreter import classes
 from kactors.runtime import current_time, sleep
 
 _WHY: Final = "Taint manager: deleting due to NoExecute taint"

@@ -17,7 +17,7 @@ confirmed the version of the record from which it was computed. See ADR 49 and A
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.entities.backup import BackupError as BackupError

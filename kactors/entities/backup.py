@@ -18,6 +18,7 @@ import msgpack
 
 from kactors.actors.logs import LOGGER
 from kactors.actors.reference import Ref
+from kactors.console.safe_output import is_stream
 from kactors.entities.messages import TryAgain
 from kactors.entities.record import FORMAT, Record
 from kactors.entities.replicated_store import Restore
@@ -27,7 +28,6 @@ from kactors.entities.views import Views
 from kactors.errors import KactorsError
 from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
 from kactors.runtime import move_on_after
-from kactors.safe_output import is_stream
 from kactors.storage.user_files import replacing, unblocked
 
 _TITLE: Final = b"kactors entities backup "

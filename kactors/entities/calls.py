@@ -7,7 +7,6 @@ from itertools import count
 from typing import Final, TypeVar
 from weakref import WeakKeyDictionary
 
-from kactors import classes
 from kactors.actors.actor import Actor
 from kactors.actors.errors import (
     ACTOR_ENDING,
@@ -26,6 +25,7 @@ from kactors.actors.turns import outside_of_turn
 from kactors.entities.messages import REGION, Deliver, FindLost, TryAgain
 from kactors.entities.placement import Placement, address_of, kind_of
 from kactors.entities.views import Views
+from kactors.interpreter import classes
 from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
 from kactors.runtime import Random, current_time, move_on_at, sleep
 from kactors.runtime.interface import AsyncFunction

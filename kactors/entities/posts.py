@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors.errors import RequestError
 from kactors.entities.messages import Collect, Collected, Settle
 from kactors.entities.record import VALUE_LIMITS, Post
+from kactors.interpreter import classes
 from kactors.replication.client import take_place
 from kactors.replication.errors import ClusterUnavailable
 from kactors.replication.values import unpack

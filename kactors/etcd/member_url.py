@@ -8,8 +8,8 @@ listens. Both contain the host's name, because certificates and message addresse
 from collections.abc import Mapping
 from typing import Final, Self
 
-from kactors import classes
 from kactors.etcd.client_errors import BadUrl
+from kactors.interpreter import classes
 from kactors.transport.envelope import Address
 
 #: The default name of the member's actor on its host.

@@ -21,7 +21,7 @@ from kactors.etcd.grpc.front import EtcdFront
 from kactors.etcd.member_url import ACTOR, MemberUrl
 from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.member import MEMBER_POLICY, EtcdMember
-from kactors.garbage import collect_rarely
+from kactors.interpreter.garbage import collect_rarely
 from kactors.storage.live_disk import LiveDisk
 from kactors.transport.envelope import Address, Transport
 from kactors.transport.tcp import TcpTransport

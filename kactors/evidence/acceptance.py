@@ -5,9 +5,9 @@ from fnmatch import fnmatchcase
 from shlex import quote
 from typing import Final, Literal, Self
 
-from kactors import classes
+from kactors.console.search_options import AcceptFile
 from kactors.evidence.notice import Notice
-from kactors.search_options import AcceptFile
+from kactors.interpreter import classes
 
 Kind = Literal["finding", "warning"]
 

@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from crc32c import crc32c
 
-from kactors import classes
 from kactors.evidence.errors import WindowError
+from kactors.interpreter import classes
 
 Name = tuple[str, str]
 """The source or target of a message: a host and a name on it."""

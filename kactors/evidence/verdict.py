@@ -10,9 +10,9 @@ from typing import Any, Final, Literal
 
 import attrs
 
-from kactors import classes
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.notice import Notice, as_warning
+from kactors.interpreter import classes
 
 Verdict = Literal["held", "violated", "inconclusive"]
 

@@ -8,7 +8,6 @@ a component's reaction. Everything that a printed plan mentions can be imported 
 from typing import TYPE_CHECKING
 
 from kactors.errors import UntestedWarning as UntestedWarning
-from kactors.exports import export_on_demand
 from kactors.faults.errors import FaultError as FaultError
 from kactors.faults.errors import InvalidFaultError as InvalidFaultError
 from kactors.faults.errors import SchemaError as SchemaError
@@ -52,6 +51,7 @@ from kactors.faults.when import Start as Start
 from kactors.faults.when import Trigger as Trigger
 from kactors.faults.when import Until as Until
 from kactors.faults.when import When as When
+from kactors.interpreter.exports import export_on_demand
 from kactors.transport.latency import Bimodal as Bimodal
 from kactors.transport.latency import Constant as Constant
 from kactors.transport.latency import Exponential as Exponential

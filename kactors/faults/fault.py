@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, Self, TypeVa
 
 import attrs
 
-from kactors import classes
 from kactors.faults.checks import Field, as_call, check_flag, refuse
 from kactors.faults.errors import InvalidFaultError
 from kactors.faults.when import At, End, For, Start, Trigger, Until, When
+from kactors.interpreter import classes
 from kactors.runtime.clock import Clock
 from kactors.runtime.probes import Probes
 from kactors.storage.disk_faults import DiskFaults

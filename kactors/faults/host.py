@@ -4,7 +4,6 @@ from typing import ClassVar, Final
 
 import attrs
 
-from kactors import classes
 from kactors.faults.checks import (
     ADDRESS,
     HOST,
@@ -17,6 +16,7 @@ from kactors.faults.checks import (
 from kactors.faults.errors import UnsupportedFaultError
 from kactors.faults.fault import Effect, Fault, FaultTarget, Overlap, Overlaps, kind_of_fault
 from kactors.faults.when import Point, When
+from kactors.interpreter import classes
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.envelope import Address
 

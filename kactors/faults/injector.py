@@ -21,7 +21,6 @@ from typing import Any
 
 import attrs
 
-from kactors import classes
 from kactors.actors.world_host import zones_of
 from kactors.evidence.trace import Level, Recorder
 from kactors.faults.errors import InvalidFaultError, UnsupportedFaultError
@@ -35,6 +34,7 @@ from kactors.faults.watcher import AwaitedTrigger, TriggerWatcher
 from kactors.faults.when import ActorStarted, At, For, Until, When
 from kactors.faults.worlds import WorldTarget
 from kactors.faults.zones import Zones, with_own_names, without_zones
+from kactors.interpreter import classes
 
 _ENDS_FIRST = 0
 _THEN_STARTS = 1

@@ -3,8 +3,8 @@
 from abc import ABC, abstractmethod
 from collections.abc import Collection
 
-from kactors import classes
 from kactors.faults.fault import Effect, Fault
+from kactors.interpreter import classes
 from kactors.transport.link import Hosts, LinkRule
 
 DirectedRule = tuple[Hosts, Hosts, LinkRule]

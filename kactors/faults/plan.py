@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 import attrs
 
-from kactors import classes
 from kactors.actors.world import World
 from kactors.actors.world_host import zones_of
 from kactors.faults.errors import InvalidFaultError, UnknownHostError
 from kactors.faults.fault import SYMBOL, Fault
 from kactors.faults.when import ActorDied, ActorStarted, At, For, Messages, Point, matches
 from kactors.faults.zones import Zones, with_own_names, without_zones
+from kactors.interpreter import classes
 
 if TYPE_CHECKING:
     from kactors.actors.live_world import LiveWorld

@@ -5,7 +5,6 @@ from typing import ClassVar, Protocol
 
 import attrs
 
-from kactors import classes
 from kactors.faults.checks import (
     HOST,
     check_host,
@@ -16,6 +15,7 @@ from kactors.faults.checks import (
     check_text,
 )
 from kactors.faults.fault import Effect, Fault, FaultTarget, Overlaps, kind_of_fault
+from kactors.interpreter import classes
 
 
 class FaultyService(Protocol):

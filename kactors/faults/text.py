@@ -21,6 +21,7 @@ from typing import Any
 import attrs
 import yaml
 
+from kactors.console.plain_text import DURATION_EXAMPLES, parse_seconds
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice
 from kactors.faults import disk, host, message, network, pod_network, services  # noqa: F401 - fills KINDS
@@ -28,7 +29,6 @@ from kactors.faults.errors import InvalidFaultError, SchemaError
 from kactors.faults.fault import KIND_MODULES, KINDS, Fault
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import TRIGGERS, At, For, Messages, Until, When
-from kactors.plain_text import DURATION_EXAMPLES, parse_seconds
 from kactors.transport.latency import LATENCIES
 from kactors.wire.yaml_values import TOO_MANY_ALIASES, yaml_documents
 from kactors.wire.yaml_writer import yaml_text

@@ -8,7 +8,6 @@ from typing import Any
 
 import attrs
 
-from kactors import classes
 from kactors.faults.checks import (
     Field,
     as_call,
@@ -18,6 +17,7 @@ from kactors.faults.checks import (
     check_text,
     refuse,
 )
+from kactors.interpreter import classes
 
 FieldValue = str | int | float | bool | None
 """The value that a message's field is compared with; a text equals the bytes of its UTF-8."""

@@ -19,11 +19,11 @@ from typing import Any, Final, Generic, TypeVar
 
 import attrs
 
-from kactors import platforms
+from kactors.console.plain_text import file_and_line
 from kactors.forks.stack_probe import OnUnfinished, StackProbe
-from kactors.plain_text import file_and_line
-from kactors.preloading import preload
-from kactors.signals import uninterrupted
+from kactors.interpreter.preloading import preload
+from kactors.system import platforms
+from kactors.system.signals import uninterrupted
 
 T = TypeVar("T")
 Progress = Callable[[str], bool]

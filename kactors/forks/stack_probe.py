@@ -11,8 +11,8 @@ from pathlib import Path
 from time import monotonic  # noqa: TID251 - how long a process may take to answer
 from typing import Any, Final, TypeAlias
 
-from kactors import platforms
-from kactors.plain_text import file_and_line
+from kactors.console.plain_text import file_and_line
+from kactors.system import platforms
 
 #: Takes the number of a job whose process is about to be killed, and a function for its place.
 OnUnfinished: TypeAlias = Callable[[int, Callable[[], str]], object]

@@ -20,7 +20,6 @@ from typing import Any, Generic, Self, TypeVar
 
 import attrs
 
-from kactors import platforms
 from kactors.forks.forked_process import (
     Death,
     PipeClosed,
@@ -30,8 +29,9 @@ from kactors.forks.forked_process import (
     receive,
     send,
 )
-from kactors.preloading import preload
-from kactors.signals import uninterrupted
+from kactors.interpreter.preloading import preload
+from kactors.system import platforms
+from kactors.system.signals import uninterrupted
 
 __all__ = ["CopyServer", "WaitingCopy", "leave_copy"]
 

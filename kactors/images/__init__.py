@@ -6,8 +6,8 @@ See docs/reference/images.md.
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
 from kactors.images.errors import ImageError as ImageError
+from kactors.interpreter.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.images.image import Image as Image

@@ -18,10 +18,10 @@ from typing import IO, Any, Final, TypeVar
 
 import attrs
 
-from kactors import platforms
 from kactors.images.errors import ImageError
 from kactors.images.image import Image
 from kactors.images.names import full_reference, invalid_reference
+from kactors.system import platforms
 
 _T = TypeVar("_T")
 

@@ -11,11 +11,11 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Any
 
-from kactors import platforms
 from kactors.images.errors import ImageError
 from kactors.images.image import Image
 from kactors.images.layers import capability_headers
 from kactors.images.names import full_reference
+from kactors.system import platforms
 
 
 def write_archive(archive: str | os.PathLike[str], images: Iterable[Image]) -> None:

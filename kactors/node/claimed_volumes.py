@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
-from kactors import classes
 from kactors.api.errors import ApiError, Forbidden, NotFound
 from kactors.api.meta import is_being_deleted, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
@@ -18,6 +17,7 @@ from kactors.api.volume_binding import attached_volume_name, attachment_name
 from kactors.client.errors import ClientError
 from kactors.client.rest import Client
 from kactors.faults.services import VolumeFault, VolumeFull, VolumeLost, VolumeReadOnly, VolumeStuck
+from kactors.interpreter import classes
 from kactors.node.errors import VolumeNotAttached, VolumeNotReady
 from kactors.node.runtime.cri import VolumeDir
 

@@ -5,12 +5,12 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors.supervision import above
 from kactors.api.features import MINOR
 from kactors.api.objects import Object
 from kactors.api.timing import Timing
 from kactors.client.config import ClientConfig
+from kactors.interpreter import classes
 from kactors.node.capacity import DEFAULT_CAPACITY
 
 DEFAULT_EVICTION: Final[Mapping[str, str]] = {

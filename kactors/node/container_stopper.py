@@ -15,8 +15,8 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.objects import Object, field
+from kactors.interpreter import classes
 from kactors.node.pods.probes import PROBE_FIELDS
 from kactors.node.runtime.cri import ContainerRuntime, ContainerStatus, ProbeKind
 from kactors.runtime import current_time

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from math import inf
 from typing import Final, Protocol
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.node.runtime.cri import ContainerStatus
 from kactors.runtime import current_time
 

@@ -9,7 +9,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors import Actor, serves
 from kactors.actors.supervision import at_least
 from kactors.api.meta import is_being_deleted, key_of, labels_of, uid_of
@@ -19,6 +18,7 @@ from kactors.api.timing import Duration, Timing
 from kactors.client.config import ClientConfig
 from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformer, SharedInformerFactory
 from kactors.client.rest import Client
+from kactors.interpreter import classes
 from kactors.node.machine import Life, NodeMachine
 from kactors.node.proxy.endpoint import service_key_of, slices_of_family
 from kactors.node.proxy.health_checks import CheckProxy, ProxyHealth

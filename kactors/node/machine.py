@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.node.claimed_volumes import MountedClaim, VolumeStore
 from kactors.node.disk_space import DiskSpace
 from kactors.node.proxy.network_policy import PolicyAgent

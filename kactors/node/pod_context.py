@@ -6,9 +6,9 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.objects import Object
 from kactors.client.events import WARNING, EventRecorder
+from kactors.interpreter import classes
 from kactors.node.config import KubeletConfig
 from kactors.node.errors import VolumeNotAttached, VolumeNotReady
 from kactors.node.pods.admission import Rejection

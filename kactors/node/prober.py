@@ -13,10 +13,10 @@ from typing import Any, Final, Protocol
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import is_true
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
+from kactors.interpreter import classes
 from kactors.node.errors import ProbeErrored
 from kactors.node.pods.backoff import RESYNC_SECONDS, seconds_to_retry, seconds_to_sync
 from kactors.node.pods.containers import PodRuntime

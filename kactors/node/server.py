@@ -13,11 +13,11 @@ from html import escape
 from typing import Final
 from urllib.parse import quote, unquote
 
-from kactors import classes
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.quantity import value
 from kactors.api.times import format_time
+from kactors.interpreter import classes
 from kactors.node.config import KubeletConfig
 from kactors.node.machine import Life
 from kactors.node.node_status import KUBELET_PORT

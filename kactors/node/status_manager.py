@@ -11,7 +11,6 @@ from collections.abc import Callable
 from math import inf
 from typing import Final, NoReturn
 
-from kactors import classes
 from kactors.api.errors import ApiError, Conflict, NotFound
 from kactors.api.meta import (
     annotations_of,
@@ -24,6 +23,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object
 from kactors.client.errors import ClientError
 from kactors.client.rest import Client
+from kactors.interpreter import classes
 from kactors.node.pods.conditions import OWN_CONDITIONS
 from kactors.node.pods.resize import RESIZE_CONDITIONS
 from kactors.node.pods.status import STATUSES, TERMINATED_BY_KUBELET, is_terminal

@@ -11,7 +11,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors.stream_writer import StreamWriter
 from kactors.api.kubelet_requests import (
     Attach,
@@ -24,6 +23,7 @@ from kactors.api.kubelet_requests import (
 )
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 from kactors.node.errors import ConnectionRefused
 from kactors.node.pods.containers import state_of, why_no_log
 from kactors.node.runtime.access import takes_input

@@ -9,8 +9,8 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.timing import Duration, Timing
+from kactors.interpreter import classes
 from kactors.runtime import Random, current_time, sleep
 
 #: From the start of the kubelet's process to its Event ``Starting``.

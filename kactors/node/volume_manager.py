@@ -13,13 +13,13 @@ from math import inf
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final
 
-from kactors import classes
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
 from kactors.api.times import parse_time
 from kactors.client.errors import ClientError
 from kactors.client.rest import Client
+from kactors.interpreter import classes
 from kactors.node.claimed_volumes import ClaimedVolumes
 from kactors.node.errors import SandboxFailed, VolumeNotReady
 from kactors.node.pods.environment import environment_references

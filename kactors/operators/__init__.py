@@ -13,13 +13,13 @@ Source: Sieve (OSDI 2022), which tests controllers by perturbing their view of t
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 from kactors.operators.campaign import Workload as Workload
 from kactors.operators.campaign import perturb as perturb
-from kactors.operators.component import UnknownComponent as UnknownComponent
-from kactors.operators.findings import Found as Found
-from kactors.operators.findings import Perturbation as Perturbation
-from kactors.operators.plans import PATTERNS as PATTERNS
+from kactors.operators.faults.plans import PATTERNS as PATTERNS
+from kactors.operators.results.findings import Found as Found
+from kactors.operators.results.findings import Perturbation as Perturbation
+from kactors.operators.runs.component import UnknownComponent as UnknownComponent
 
 if TYPE_CHECKING:
     from kactors.operators.services import S3 as S3

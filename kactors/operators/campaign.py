@@ -11,14 +11,14 @@ import attrs
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, fault_took_effect
 from kactors.forks.forked_process import Death
-from kactors.operators.diagnosis import stand_in_source
-from kactors.operators.fault_campaign import FaultCampaign, comparable
-from kactors.operators.findings import Found, Perturbation, Tried
-from kactors.operators.ledger import Checkpoint, Ledger
-from kactors.operators.plans import PATTERNS, Perturbed
-from kactors.operators.spec_campaign import SpecCampaign
-from kactors.operators.stage import Stages
-from kactors.operators.workloads import Workload
+from kactors.operators.faults.campaign import FaultCampaign, comparable
+from kactors.operators.faults.plans import PATTERNS, Perturbed
+from kactors.operators.inputs.workloads import Workload
+from kactors.operators.results.findings import Found, Perturbation, Tried
+from kactors.operators.results.ledger import Checkpoint, Ledger
+from kactors.operators.runs.diagnosis import stand_in_source
+from kactors.operators.runs.stage import Stages
+from kactors.operators.specs.campaign import SpecCampaign
 from kactors.programs.errors import ProgramError
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.replay import check_importable

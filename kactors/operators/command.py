@@ -13,11 +13,11 @@ from kactors.cluster.topology import FAST
 from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Death
 from kactors.operators.campaign import perturb
-from kactors.operators.findings import Found, Perturbation, Tried
-from kactors.operators.ledger import Checkpoint
-from kactors.operators.plans import Perturbed
-from kactors.operators.samples import Samples
-from kactors.operators.workloads import Workload
+from kactors.operators.faults.plans import Perturbed
+from kactors.operators.inputs.samples import Samples
+from kactors.operators.inputs.workloads import Workload
+from kactors.operators.results.findings import Found, Perturbation, Tried
+from kactors.operators.results.ledger import Checkpoint
 from kactors.scenario.campaigns.seed_runs import of_file
 from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import ScenarioError

@@ -16,8 +16,8 @@ from typing import Any
 
 import attrs
 
-from kactors import platforms
 from kactors.play.errors import CannotPlay, NoPlayedCluster
+from kactors.system import platforms
 
 _MODE = 0o700
 

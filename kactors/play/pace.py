@@ -15,7 +15,7 @@ from typing import Final
 
 import attrs
 
-from kactors import platforms
+from kactors.system import platforms
 
 #: The speed at which time moves only while all clients wait.
 IDLE: Final = 0.0

@@ -15,12 +15,12 @@ from urllib.parse import quote
 import attrs
 import trio  # noqa: TID251 - live-only module
 
-from kactors import platforms
 from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.apiserver.authentication.user import admin_user
 from kactors.cluster.live import identities
 from kactors.cluster.live.identities import https_context, kubeconfig
 from kactors.cluster.live.settings import free_endpoints
+from kactors.console.safe_output import replace_file
 from kactors.play.directory import PlayDirectory, connected
 from kactors.play.errors import CannotPlay
 from kactors.play.frames import Frame
@@ -29,8 +29,8 @@ from kactors.play.page_server import PageServer
 from kactors.play.snapshots import Worlds
 from kactors.runtime import current_host
 from kactors.runtime.clock import NANOSECONDS
-from kactors.safe_output import replace_file
 from kactors.scenario.runner.run_environment import beginning_of
+from kactors.system import platforms
 from kactors.transport.ca import CA_CERTIFICATE
 from kactors.transport.endpoint import split_endpoint
 from kactors.transport.streams import ByteStream, Listener, StreamError, network_of

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import trio  # noqa: TID251 - live only
 
-from kactors import platforms
+from kactors.console.safe_output import replace_file, say
 from kactors.play.directory import PlayDirectory
 from kactors.play.errors import CannotPlay
 from kactors.play.pace import is_busy
@@ -19,7 +19,7 @@ from kactors.play.server import Opened, PlayServer
 from kactors.play.start import play
 from kactors.play.status_text import clock_of, line_of
 from kactors.play.world_process import WorldSettings
-from kactors.safe_output import replace_file, say
+from kactors.system import platforms
 
 _LOOK_S: Final = 0.05
 _UPDATE_S: Final = 0.5

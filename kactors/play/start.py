@@ -6,10 +6,10 @@ import multiprocessing
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from kactors.interpreter.preloading import preload
 from kactors.play.directory import PlayDirectory
 from kactors.play.server import Opened, PlayServer
 from kactors.play.world_process import WorldSettings, run_world
-from kactors.preloading import preload
 from kactors.runtime.live import run
 
 

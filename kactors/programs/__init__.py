@@ -8,7 +8,7 @@ Python's library that lead to them).
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.programs.errors import NeedsProcess as NeedsProcess

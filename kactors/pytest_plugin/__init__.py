@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kactors.console.search_options import RUNNING_TEST, SETTINGS
 from kactors.pytest_plugin.interrupts import INTERRUPTS, Interrupts
 from kactors.pytest_plugin.search_settings import SearchSettings, add_search_options
 from kactors.pytest_plugin.verdicts import VERDICTS, Verdicts
-from kactors.search_options import RUNNING_TEST, SETTINGS
 
 if TYPE_CHECKING:
     from kactors.testing.sweeps.caller import Caller
@@ -127,7 +127,7 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
     marker = item.get_closest_marker(MARKER)
     if marker is None:
         return None
-    from kactors.platforms import why_unsupported
+    from kactors.system.platforms import why_unsupported
 
     if reason := why_unsupported():
         raise pytest.UsageError(reason)

@@ -30,7 +30,7 @@ class Interrupts:
         self._share({})
         if signal.getsignal(signal.SIGTERM) != signal.SIG_DFL:
             return
-        from kactors.signals import sigterm_as_ctrl_c
+        from kactors.system.signals import sigterm_as_ctrl_c
 
         handling = ExitStack()
         handling.enter_context(sigterm_as_ctrl_c())
@@ -55,7 +55,7 @@ class Interrupts:
     @pytest.hookimpl(optionalhook=True)
     def pytest_configure_node(self, node: Any) -> None:
         """Listen to a worker of pytest-xdist, whose reports are not read after an interrupt."""
-        from kactors.signals import handled
+        from kactors.system.signals import handled
 
         node.workerinput["kactors"] = node.gateway.newchannel()
         node.workerinput["kactors"].setcallback(self._share)

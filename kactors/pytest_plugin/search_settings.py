@@ -1,4 +1,4 @@
-"""The options of `kactors.search_options` for pytest, each with the prefix ``--kactors-``.
+"""The options of `kactors.console.search_options` for pytest, each with the prefix ``--kactors-``.
 
 pytest has options of its own for the others: ``--junitxml``, and ``--lf`` to resume. An HTML report
 is written beside the replay file of every failure.
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import pytest
 
-from kactors.search_options import (
+from kactors.console.search_options import (
     ACCEPT,
     ACCEPT_FILE,
     FAULT,

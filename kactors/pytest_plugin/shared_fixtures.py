@@ -16,10 +16,10 @@ from typing import Any, Final
 
 import pytest
 
-from kactors import platforms
 from kactors.programs.files.open_files import open_descriptors
 from kactors.pytest_plugin.shared_files import SharedFiles, new_temporary_paths
 from kactors.pytest_plugin.shared_state import SharedState
+from kactors.system import platforms
 
 #: What pytest takes for the result of a fixture or a test, unlike Ctrl-C.
 _OUTCOMES: Final = (Exception, pytest.fail.Exception, pytest.skip.Exception)

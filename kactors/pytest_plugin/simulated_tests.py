@@ -15,6 +15,7 @@ from typing import Any, Final, NoReturn
 import attrs
 import pytest
 
+from kactors.console.search_options import SETTINGS
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
@@ -29,7 +30,6 @@ from kactors.pytest_plugin.shared_fixtures import SharedFixtures
 from kactors.pytest_plugin.shared_state import SharedState, users_modules
 from kactors.pytest_plugin.tested_packages import likely_subjects, packages_of_project
 from kactors.runtime.frames import OWN_PACKAGES
-from kactors.search_options import SETTINGS
 from kactors.testing.sweeps.caller import Caller
 from kactors.testing.sweeps.calls import RUNNING_CALL, is_beside_actors, is_skip
 from kactors.testing.sweeps.simulate import SeededTest, Settings, search_seeds

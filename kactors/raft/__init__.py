@@ -7,7 +7,7 @@ no state machine. Start with `kactors.raft.ready`, the contract with the driver;
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.raft.config import Chance as Chance

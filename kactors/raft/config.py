@@ -4,7 +4,7 @@ from collections.abc import Callable
 from enum import Enum
 from typing import Protocol, TypeAlias
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.raft.errors import InvalidConfig
 
 _MIB = 1 << 20

@@ -23,7 +23,7 @@ number that a retry used again (https://github.com/etcd-io/etcd/issues/20418).
 from collections import deque
 from typing import TYPE_CHECKING, Any
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.raft import quorum, recovery, replication
 from kactors.raft.config import ReadMode
 from kactors.raft.errors import DropReason, ReadDropped

@@ -27,7 +27,7 @@ of the configuration must know that the change before it is committed.
 
 from typing import Any
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.raft.configuration import Configuration
 from kactors.raft.messages import Entry, Message, SnapshotMetadata
 from kactors.raft.role import Role

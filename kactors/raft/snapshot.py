@@ -13,7 +13,7 @@ Source: paper, section 7; thesis, section 5.3.
 
 from typing import TYPE_CHECKING
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.raft import election, membership, recovery, replication
 from kactors.raft.messages import (
     InstallSnapshot,

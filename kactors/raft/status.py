@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.raft.configuration import Configuration
 from kactors.raft.role import Role
 

@@ -9,7 +9,7 @@ from typing import Protocol
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.raft.configuration import Configuration
 from kactors.raft.messages import Entry, SnapshotMetadata
 from kactors.raft.ready import HardState, Ready

@@ -15,7 +15,7 @@ import json
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.raft.configuration import Action, ConfChange, Configuration
 from kactors.raft.messages import (
     AppendEntries,

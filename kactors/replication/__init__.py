@@ -20,7 +20,7 @@ The remaining modules connect a Raft core to a disk and a network, for `Replica`
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.replication.client import ReplicaClient as ReplicaClient

@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from typing import Any, Generic, Protocol, TypeVar
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.raft.messages import Entry
 from kactors.runtime.interface import current
 

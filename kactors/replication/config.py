@@ -5,8 +5,8 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors.supervision import Validator, above, at_least
+from kactors.interpreter import classes
 from kactors.replication.errors import ReplicaConfigError
 
 ELECTION_TICKS: Final = 10

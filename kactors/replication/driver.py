@@ -27,7 +27,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Final, Generic, Protocol, TypeVar
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.raft.configuration import ConfChange
 from kactors.raft.core import Raft
 from kactors.raft.errors import DropReason, ProposalDropped

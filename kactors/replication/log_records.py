@@ -13,7 +13,7 @@ format of stored logs.
 from collections.abc import Sequence
 from typing import Final, NamedTuple, TypeVar
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.raft.configuration import Configuration
 from kactors.raft.messages import Entry
 from kactors.raft.ready import HardState

@@ -6,7 +6,7 @@ lost, or the leader may change; then the request is repeated, for as long as the
 
 from typing import Protocol
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.raft.core import Raft
 from kactors.raft.errors import ReadDropped
 from kactors.raft.ready import ReadState

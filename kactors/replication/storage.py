@@ -22,7 +22,7 @@ from typing import Final, Generic, Protocol, Self, TypeVar
 
 from crc32c import crc32c
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.raft.configuration import Configuration
 from kactors.raft.messages import SnapshotMetadata
 from kactors.raft.ready import Chunk, HardState, Ready

@@ -12,10 +12,10 @@ from kactors.api.objects import Object, field
 from kactors.api.redaction import Redactor
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.cluster.topology import FAST
+from kactors.console.plain_text import listed
 from kactors.evidence.acceptance import Acceptance, WarningText
 from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Progress
-from kactors.plain_text import listed
 from kactors.resilience.accept_rules import for_release
 from kactors.resilience.diagnosis.findings import Finding, findings_of
 from kactors.resilience.diagnosis.limits import Baseline, Limits

@@ -12,10 +12,21 @@ from typing import IO, Any, Final, NamedTuple
 
 import attrs
 
+from kactors.console.plain_text import listed
+from kactors.console.safe_output import (
+    PRIVATE,
+    NewFile,
+    note_private,
+    replace_files,
+    say,
+    warn_unwritten,
+    warns_unwritten,
+    write_baseline,
+    write_text,
+)
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import WarningText
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.limits import Baseline
 from kactors.resilience.fixes.application_values import ApplicationValueSearch
@@ -38,17 +49,6 @@ from kactors.resilience.report.result import Result
 from kactors.resilience.report.sarif import sarif
 from kactors.resilience.runs.events import CHANGES
 from kactors.resilience.terms import Diagnosis
-from kactors.safe_output import (
-    PRIVATE,
-    NewFile,
-    note_private,
-    replace_files,
-    say,
-    warn_unwritten,
-    warns_unwritten,
-    write_baseline,
-    write_text,
-)
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Source, parse_source
 from kactors.scenario.manifest_rendering import ChartOptions

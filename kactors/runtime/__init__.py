@@ -6,7 +6,7 @@ seed; `kactors.runtime.live` runs them on asyncio or trio.
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 from kactors.runtime.channel import ChannelStatistics as ChannelStatistics
 from kactors.runtime.channel import ReceiveChannel as ReceiveChannel
 from kactors.runtime.channel import SendChannel as SendChannel

@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections import OrderedDict, deque
 from typing import Generic, Self, TypeVar
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime.errors import (
     BrokenResourceError,
     ClosedResourceError,

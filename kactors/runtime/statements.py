@@ -14,8 +14,8 @@ from types import FrameType
 from typing import NamedTuple
 
 from kactors.evidence.notice import joint_fields, short_digest, without_details
+from kactors.interpreter.source_files import is_foreign, is_installed
 from kactors.runtime.frames import is_users
-from kactors.source_files import is_foreign, is_installed
 
 
 class _Statement(NamedTuple):

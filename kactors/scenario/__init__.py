@@ -14,7 +14,7 @@ from kactors.cluster.topology import CloudOptions as CloudOptions
 from kactors.cluster.topology import Machine as Machine
 from kactors.cluster.topology import NodePool as NodePool
 from kactors.cluster.topology import Topology as Topology
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 from kactors.scenario.application_clients import Clients as Clients
 from kactors.scenario.application_clients import History as History
 from kactors.scenario.assertions.absence import Gone as Gone

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.checking.operation import Operation
+from kactors.interpreter import classes
 from kactors.scenario.errors import InvalidScenario
 
 if TYPE_CHECKING:

@@ -11,7 +11,6 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors.supervision import above, at_least
 from kactors.api.errors import AlreadyExists, ApiError, Conflict, NotFound
 from kactors.api.objects import Object, field
@@ -22,6 +21,7 @@ from kactors.client.resource_client import ResourceClient
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.traffic import TrafficTarget, service_named
 from kactors.faults.checks import as_call
+from kactors.interpreter import classes
 from kactors.runtime import Random, current_time_ns, sleep
 from kactors.runtime.random import stream
 from kactors.scenario.errors import InvalidScenario

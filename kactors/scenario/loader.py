@@ -22,11 +22,11 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.faults.fault import Fault
 from kactors.faults.plan import FaultPlan
+from kactors.interpreter import classes
 from kactors.runtime.user_modules import run_as_module
 from kactors.scenario.errors import BrokenFile, InvalidScenario
 from kactors.scenario.manifest_files import UnrepeatableChart

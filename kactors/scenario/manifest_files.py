@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import attrs
 
-from kactors import classes
 from kactors.api.manifests import MalformedManifest, ManifestEntry, manifest_entries
 from kactors.api.objects import Object, deep_copy, field
+from kactors.console.plain_text import listed
 from kactors.errors import UntestedWarning
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
+from kactors.interpreter import classes
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import index_of, is_kustomization, render_kustomization
 from kactors.scenario.manifest_rendering import (

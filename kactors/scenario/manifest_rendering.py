@@ -16,11 +16,11 @@ from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors import classes
 from kactors.api.meta import annotations_of
 from kactors.api.objects import Object
 from kactors.api.redaction import REDACTED
 from kactors.api.releases import DEFAULT_RELEASE
+from kactors.interpreter import classes
 from kactors.scenario.errors import InvalidScenario, ScenarioError
 from kactors.wire.documents import MalformedDocument, decoded
 

@@ -9,11 +9,11 @@ from typing import ClassVar
 
 import attrs
 
-from kactors import classes
 from kactors.checking.operation import Operation
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Evidence
+from kactors.interpreter import classes
 from kactors.scenario.runner.ground_truth import GroundTruth
 
 

@@ -10,10 +10,10 @@ from typing import Any, Final, NamedTuple
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import kind_of, name_of, namespace_of
 from kactors.api.objects import Object, field
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
+from kactors.interpreter import classes
 from kactors.scenario.kustomizations import UncertainOrigin, files_for, is_kustomization
 from kactors.scenario.python_lines import lines_in_python
 from kactors.wire.documents import MalformedDocument, read_documents

@@ -16,11 +16,11 @@ from typing import Any, Final
 import attrs
 
 import kactors.scenario as names
-from kactors import classes
 from kactors.api.behaviour_annotations import POD_KEYS, POD_TEXTS
 from kactors.cluster.knobs import KNOBS, Knob
-from kactors.exports import loaded_names
 from kactors.faults.when import TRIGGERS
+from kactors.interpreter import classes
+from kactors.interpreter.exports import loaded_names
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.oracles import ORACLES
 from kactors.scenario.reference_texts import BEHAVIOURS, EVERYWHERE, EXAMPLES, OTHERWISE, WORDS

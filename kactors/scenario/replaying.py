@@ -6,7 +6,7 @@ from pathlib import Path
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.scenario.build import build_id
 from kactors.scenario.errors import UnknownToken
 from kactors.scenario.loader import LoadedScenario, find_files, load, located, with_original_places

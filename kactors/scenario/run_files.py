@@ -5,10 +5,10 @@ from pathlib import Path
 
 import attrs
 
+from kactors.console.safe_output import NewFile, replace_files, shell_command, warns_unwritten
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.evidence.trace import Recorder
-from kactors.safe_output import NewFile, replace_files, shell_command, warns_unwritten
 from kactors.scenario.campaigns.seed_runs import run_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import LoadedScenario

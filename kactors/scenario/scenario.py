@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 
 import attrs
 
-from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.redaction import redacted
 from kactors.cluster.custom_components import (
@@ -27,6 +26,7 @@ from kactors.faults.checks import as_call
 from kactors.faults.errors import InvalidFaultError, UnknownHostError
 from kactors.faults.network_fault import NetworkFault
 from kactors.faults.plan import FaultPlan
+from kactors.interpreter import classes
 from kactors.runtime.sim.timing import TIMINGS, TimingName
 from kactors.scenario.application_clients import Clients
 from kactors.scenario.assertions.goals import Goal

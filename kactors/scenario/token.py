@@ -18,8 +18,8 @@ import re
 
 import attrs
 
-from kactors import classes
 from kactors.cluster.topology import EXACT, FAST
+from kactors.interpreter import classes
 from kactors.runtime.sim.timing import TIMINGS, TimingName
 from kactors.scenario.build import build_id
 from kactors.scenario.detail import with_detail

@@ -10,7 +10,7 @@ Source: kubernetes pkg/scheduler/schedule_one.go (``schedulePod``, ``findNodesTh
 from collections.abc import Generator, Mapping, Sequence
 from typing import Any, Final, Protocol
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime.random import Random
 from kactors.scheduler.errors import SchedulerError
 from kactors.scheduler.extenders import EXTENDER, ExtenderRequest, Extenders

@@ -6,7 +6,7 @@ pkg/scheduler/schedule_one.go (``bindingCycle``).
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.scheduler.effects import Effect
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework

@@ -9,10 +9,10 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.features import MINOR
 from kactors.api.objects import Object
 from kactors.api.times import duration_or_none
+from kactors.interpreter import classes
 from kactors.scheduler.config_validation import API_VERSION, check_configuration
 from kactors.scheduler.errors import ConfigurationError
 from kactors.scheduler.extender import Extender

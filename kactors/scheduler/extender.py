@@ -5,8 +5,8 @@ Source: kubernetes pkg/scheduler/apis/config/types.go (``Extender``).
 
 from typing import TYPE_CHECKING
 
-from kactors import classes
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 
 if TYPE_CHECKING:
     from kactors.scheduler.pod_info import PodInfo

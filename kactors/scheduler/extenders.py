@@ -13,8 +13,8 @@ from collections.abc import Generator, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
-from kactors import classes
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 from kactors.runtime import TooSlowError
 from kactors.scheduler.errors import CycleError
 from kactors.scheduler.extender import Extender

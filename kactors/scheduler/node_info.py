@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import zip_longest
 from typing import Self
 
-from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.pods import ANY_ADDRESS, HostPort
+from kactors.interpreter import classes
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.resources import Resources, images_of_node, resources_of
 

@@ -10,9 +10,9 @@ kubernetes-sigs/scheduler-plugins pkg/coscheduling.
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
+from kactors.interpreter import classes
 from kactors.scheduler.pod_info import PodInfo
 
 COMPOSITE: Final = "CompositePodGroup"

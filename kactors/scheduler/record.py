@@ -7,7 +7,7 @@ as slow, and each scheduled pod needs a dozen of them.
 
 from typing import TYPE_CHECKING, Any
 
-from kactors import classes
+from kactors.interpreter import classes
 
 __all__ = ["record"]
 

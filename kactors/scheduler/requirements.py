@@ -14,11 +14,11 @@ from typing import Any
 import attrs
 import msgpack
 
-from kactors import classes
 from kactors.api.labels import NOTHING, LabelSelector
 from kactors.api.objects import Object
 from kactors.api.placement import PreferredSchedulingTerms, RequiredNodeAffinity
 from kactors.api.pods import RESTART_ALL, HostPort, host_ports
+from kactors.interpreter import classes
 from kactors.scheduler.resources import Resources, Scored, images_of_pod, pod_requests
 
 # Terms of pod affinity and anti-affinity: near which other pods, in which sense of near.

@@ -13,10 +13,10 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.pods import Amounts, container_requests, is_pod_level, total_requests
 from kactors.api.quantity import milli_value, value
+from kactors.interpreter import classes
 
 #: The default request of a container in scores: a tenth of a core, 200 MiB.
 DEFAULT_CPU_MILLI = 100

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.features import enabled
+from kactors.interpreter import classes
 from kactors.scheduler.algorithm import Algorithm, ExtendedCycle, FitError
 from kactors.scheduler.binding import Binding, WaitingPods
 from kactors.scheduler.cache import Cache

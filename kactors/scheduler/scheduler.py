@@ -12,7 +12,6 @@ from typing import ClassVar, Final
 
 import attrs
 
-from kactors import classes
 from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api import costs
@@ -28,6 +27,7 @@ from kactors.client.leader_election import LeaderElectionConfig, LeaderElector
 from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
 from kactors.evidence.notice import Notice
+from kactors.interpreter import classes
 from kactors.runtime import (
     CancelScope,
     Event,

@@ -7,8 +7,9 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.checking.availability import Availability, merge
+from kactors.console.plain_text import counted
+from kactors.console.safe_output import shell_command
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import (
@@ -18,12 +19,11 @@ from kactors.evidence.verdict import (
     judge,
 )
 from kactors.faults.injector import Counts
-from kactors.plain_text import counted
+from kactors.interpreter import classes
 from kactors.runtime.probes import is_rare
-from kactors.safe_output import shell_command
 from kactors.search.run_summary import Run
 from kactors.search.subject import plus
-from kactors.signals import uninterrupted
+from kactors.system.signals import uninterrupted
 
 #: The number of a failure's seeds that a terminal shows.
 _SEEDS_SHOWN: Final = 20

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
-from kactors import classes
+from kactors.console.safe_output import PRIVATE, note_private, replace_file, warn_unwritten
 from kactors.evidence.notice import short_digest
-from kactors.safe_output import PRIVATE, note_private, replace_file, warn_unwritten
+from kactors.interpreter import classes
 from kactors.search.job_files import suffix_for
 
 if TYPE_CHECKING:

@@ -22,10 +22,10 @@ from types import FrameType
 from typing import IO, Any, Final
 
 from kactors.forks.forked_process import Death
-from kactors.platforms import KERNEL_FOLDERS
+from kactors.interpreter.source_files import is_foreign, is_standard
 from kactors.programs.dispatchers import DISPATCHERS
 from kactors.search.dask_workers import original_path
-from kactors.source_files import is_foreign, is_standard
+from kactors.system.platforms import KERNEL_FOLDERS
 
 #: An input is named by one of these letters and a path. A tree is a file, or a folder with all its
 #: contents; a listing has only the names in a folder; outputs and scratch are the run's own.

@@ -15,10 +15,10 @@ import attrs
 import cattrs
 from cattrs.errors import BaseValidationError
 
+from kactors.console.plain_text import listed
+from kactors.console.safe_output import append_line, warns_unwritten
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
-from kactors.safe_output import append_line, warns_unwritten
 from kactors.search.inputs import COMMAND, Digests
 
 T = TypeVar("T")

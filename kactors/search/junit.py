@@ -11,8 +11,8 @@ from xml.etree import ElementTree as ET
 
 import attrs
 
+from kactors.console.safe_output import printable
 from kactors.evidence.verdict import Judgement, accept_line
-from kactors.safe_output import printable
 from kactors.search.campaign import Campaign, Result
 
 #: The characters that `printable` keeps, but XML cannot hold.

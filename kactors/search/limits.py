@@ -10,7 +10,8 @@ from time import monotonic  # noqa: TID251 - how long a search takes, which no r
 from types import FrameType
 from typing import Final
 
-from kactors import classes, platforms
+from kactors.interpreter import classes
+from kactors.system import platforms
 
 #: The time after a limit in which the work that is under way can still finish.
 GRACE_S: Final = 3.0

@@ -13,11 +13,11 @@ from xml.etree import ElementTree as ET
 
 import attrs
 
+from kactors.console.safe_output import replace_file, shell_command
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
-from kactors.safe_output import replace_file, shell_command
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource
 from kactors.search.subject import Subject, items_of
 

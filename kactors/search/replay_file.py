@@ -13,9 +13,9 @@ from typing import Any, ClassVar, Final, Self
 
 import attrs
 
+from kactors.console.html_page import html_page
+from kactors.console.safe_output import printable
 from kactors.errors import KactorsError
-from kactors.html_page import html_page
-from kactors.safe_output import printable
 from kactors.search.subject import Subject, violation_text
 
 VERSION: Final = 1

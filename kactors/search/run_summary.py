@@ -9,7 +9,6 @@ from typing import Any
 
 import attrs
 
-from kactors import classes
 from kactors.checking.availability import Availability
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice, as_finding
@@ -20,6 +19,7 @@ from kactors.evidence.verdict import (
 )
 from kactors.faults.fault import SYMBOL, Fault
 from kactors.faults.injector import Counts, Injector, started_injectors
+from kactors.interpreter import classes
 from kactors.search.cpu_limit import endless_loops_end
 from kactors.search.subject import Subject, findings_of, plus
 

@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 import attrs
 
+from kactors.console.plain_text import listed
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Evidence, Judgement, judge
-from kactors.plain_text import listed
 from kactors.search.dask_workers import SchedulerLost, Workers
 from kactors.search.display import Display
 from kactors.search.limits import Limits, TimeUp

@@ -9,8 +9,8 @@ from typing import Any, Generic, Protocol, Self, TypeAlias, TypeVar
 
 import attrs
 
-from kactors import classes
 from kactors.evidence.notice import Notice, as_finding, without_details
+from kactors.interpreter import classes
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.delta_debugging import Search
 from kactors.search.signatures import is_covered_by

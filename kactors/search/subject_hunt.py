@@ -9,12 +9,12 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.console.plain_text import counted
+from kactors.console.safe_output import shell_command
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance, Rule
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Judgement
 from kactors.faults.injector import started_injectors
-from kactors.plain_text import counted
-from kactors.safe_output import shell_command
 from kactors.search.campaign import Campaign, Failure
 from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
 from kactors.search.failure_files import FailureFiles, file_name, slug_of

@@ -16,9 +16,9 @@ from pathlib import Path
 from types import FrameType, ModuleType
 from typing import Any, Final, NamedTuple
 
+from kactors.console.plain_text import file_and_line, listed
 from kactors.errors import KactorsError
-from kactors.plain_text import file_and_line, listed
-from kactors.source_files import is_foreign_file, is_standard
+from kactors.interpreter.source_files import is_foreign_file, is_standard
 
 #: In the default text of an object; it differs from run to run.
 ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=[>;,]| [^<>]*[<>])")

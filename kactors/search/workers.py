@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import attrs
 
-from kactors import platforms
-from kactors.preloading import import_all, modules_on_demand
+from kactors.interpreter.preloading import import_all, modules_on_demand
 from kactors.search.dask_workers import DaskWorkers, Workers
-from kactors.signals import uninterrupted
+from kactors.system import platforms
+from kactors.system.signals import uninterrupted
 
 if TYPE_CHECKING:
     from kactors.forks.forked_process import Death

@@ -5,7 +5,7 @@ from typing import Any, Protocol
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime.synchronization import Event
 
 MILLION = 1_000_000

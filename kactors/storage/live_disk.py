@@ -10,11 +10,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, Self, TypeVar
 
-from kactors import classes, platforms
+from kactors.interpreter import classes
 from kactors.runtime.errors import ClosedResourceError
 from kactors.runtime.functions import uninterruptible
 from kactors.runtime.live.backend import current_backend
 from kactors.storage.errors import DiskInUseError, DiskPathError, check_directory, check_path
+from kactors.system import platforms
 
 T = TypeVar("T")
 

@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from kactors import classes
+from kactors.interpreter import classes
 
 LostChange = Literal["creation", "deletion", "rename", "data", "length"]
 

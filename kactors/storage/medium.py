@@ -21,7 +21,7 @@ from typing import Final
 
 from zstandard import compress, decompress
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime.disk import SECTOR_BYTES
 from kactors.storage.disk_faults import Chance
 from kactors.wire import maker

@@ -7,7 +7,7 @@ on: a rename is lost if the creation of the file is lost, and a directory stays 
 
 from collections.abc import Iterator
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.storage.disk_faults import Chance
 from kactors.storage.errors import ancestors_of, parent_of
 from kactors.storage.medium import Content

@@ -19,7 +19,7 @@ whole end. One flipped bit never does: if a record has a sector that is all zero
 from that, the writer adds the proof of rule 4 before it acknowledges the record.
 """
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime.disk import SECTOR_BYTES, Disk
 from kactors.storage.errors import WalCorruptError, join
 from kactors.storage.segment import (

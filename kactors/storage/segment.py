@@ -28,7 +28,7 @@ from typing import Final, NamedTuple
 
 from crc32c import crc32c
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime.disk import SECTOR_BYTES
 from kactors.storage.errors import WalCorruptError
 

@@ -29,7 +29,7 @@ from typing import Final, Self
 import attrs
 from crc32c import crc32c
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime.disk import Disk, File
 from kactors.storage.errors import SnapshotCorruptError
 

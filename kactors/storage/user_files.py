@@ -6,8 +6,8 @@ from functools import partial
 from pathlib import Path
 from typing import IO, TypeVar
 
+from kactors.console.safe_output import PRIVATE, StagedFile
 from kactors.runtime.live.backend import current_backend
-from kactors.safe_output import PRIVATE, StagedFile
 from kactors.storage.live_disk import sync_directory
 
 ResultT = TypeVar("ResultT")

@@ -23,7 +23,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Final, NamedTuple, Self
 from weakref import WeakValueDictionary
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime.disk import Disk
 from kactors.runtime.errors import ClosedResourceError, RuntimeInterfaceError
 from kactors.runtime.functions import cancel_scope, uninterruptible

@@ -5,7 +5,7 @@ None of them depends on the Kubernetes model, except that `etcd` tests the model
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.checking import Cas as Cas

@@ -23,7 +23,7 @@ from kactors.checking.operation import Operation
 from kactors.checking.transactions import transactions_of
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
-from kactors.garbage import paused_collector
+from kactors.interpreter.garbage import paused_collector
 from kactors.search.limits import TimeUp
 from kactors.search.runner import Runner
 from kactors.search.user_code import CannotLoad, load, users_line

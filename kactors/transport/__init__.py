@@ -7,7 +7,7 @@ the interface in `kactors.transport.envelope`, and are given one of its implemen
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.transport.ca import Authority as Authority

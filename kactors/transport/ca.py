@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from kactors.safe_output import NewFile, replace_file, replace_files
+from kactors.console.safe_output import NewFile, replace_file, replace_files
 from kactors.transport.errors import CertificateExpiredError, CertificateFileError, TlsError
 from kactors.transport.framing import HOST_LENGTH_MAX
 from kactors.transport.tls import load_certificates, load_key

@@ -7,8 +7,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
+from kactors.console.safe_output import shell_command
 from kactors.errors import KactorsError
-from kactors.safe_output import shell_command
 
 #: Certificates for clients are called so, with a number: each running client needs its own.
 CLIENT_PREFIX: Final = "client-"

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.transport.envelope import Envelope
 
 if TYPE_CHECKING:

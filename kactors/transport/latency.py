@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime.random import Random
 from kactors.transport.errors import TransportError
 

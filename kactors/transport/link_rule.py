@@ -4,7 +4,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import Random, stream
 from kactors.transport.latency import (

@@ -3,8 +3,8 @@
 import socket
 from collections.abc import Mapping
 
-from kactors import platforms
 from kactors.runtime.live.backend import current_backend
+from kactors.system import platforms
 from kactors.transport.connection import StreamOptions
 from kactors.transport.endpoint import join_endpoint, split_endpoint
 from kactors.transport.errors import EndpointError

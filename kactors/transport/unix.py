@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from kactors import platforms
 from kactors.runtime.live.backend import current_backend
+from kactors.system import platforms
 from kactors.transport.connection import StreamOptions
 from kactors.transport.errors import EndpointError, OtherUser
 from kactors.transport.stream_transport import StreamTransport

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from kactors.api.dumps.errors import BadDump as BadDump
 from kactors.api.dumps.errors import UnknownObject as UnknownObject
 from kactors.api.dumps.errors import WhatIfError as WhatIfError
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 from kactors.whatif.cluster import DumpedCluster as DumpedCluster
 from kactors.whatif.cluster import load as load
 from kactors.whatif.table import Table as Table

@@ -12,7 +12,7 @@ from kactors.api.meta import is_being_deleted, key_of, labels_of, name_of, uid_o
 from kactors.api.objects import Object
 from kactors.api.pods import is_terminal
 from kactors.bench.traces.results.fragmentation import fragmentation
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.framework.framework import Registry
 from kactors.scheduler.node_info import NodeInfo

@@ -13,8 +13,8 @@ from kactors.api.meta import key_of, uid_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.placement import find_untolerated
 from kactors.api.pods import is_terminal
+from kactors.console.plain_text import listed
 from kactors.controllers.node_lifecycle.decisions import UNSCHEDULABLE
-from kactors.plain_text import listed
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.plugin import Status

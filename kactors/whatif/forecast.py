@@ -17,6 +17,7 @@ from kactors.api.meta import key_of, name_of, uid_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.placement import NO_EXECUTE, NO_SCHEDULE
 from kactors.api.times import format_time
+from kactors.console.plain_text import listed
 from kactors.controllers.node_lifecycle.decisions import (
     UNREACHABLE,
     UNSCHEDULABLE,
@@ -27,7 +28,6 @@ from kactors.controllers.node_lifecycle.decisions import (
     zone_state,
 )
 from kactors.controllers.taint_eviction import tolerated_for
-from kactors.plain_text import listed
 from kactors.scheduler.core import SchedulerCore
 from kactors.whatif.assumptions import Assumptions
 from kactors.whatif.budgets import Budgets, is_ready, movable_pods, owner_kind

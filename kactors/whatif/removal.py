@@ -21,8 +21,8 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field, replaced
 from kactors.client.errors import ClientError
+from kactors.console.plain_text import listed
 from kactors.controllers.node_lifecycle.decisions import UNSCHEDULABLE
-from kactors.plain_text import listed
 from kactors.scheduler.node_info import NodeInfo
 from kactors.whatif import forecast, simulation
 from kactors.whatif.assumptions import Assumptions

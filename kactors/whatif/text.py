@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.whatif.comparison import Comparison, figure_text, label_of
 from kactors.whatif.reports import DrainReport, EvictionReport, FitReport, LoadReport, OutageReport
 from kactors.whatif.table import Table

@@ -9,7 +9,7 @@ from typing import Annotated, Any, Final, Literal, NewType, TypeVar
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.wire.errors import UnsupportedField
 from kactors.wire.extensions import SCALARS, members_of
 from kactors.wire.records import is_typeddict, record_of

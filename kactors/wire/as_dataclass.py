@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.wire.errors import DeclarationError
 from kactors.wire.records import attrs_default, constant_default, copy_mutable, is_built_in
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.wire.annotations import Parser
 from kactors.wire.errors import DeclarationError, UnsupportedField
 from kactors.wire.records import Default, attrs_default, field_types, is_model, record_of

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from msgpack import ExtraData, StackError, UnpackException, unpackb
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.wire.errors import FrameTooLarge, Malformed, TooDeep, WireError
 
 

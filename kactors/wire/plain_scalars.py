@@ -14,8 +14,8 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.errors import KactorsError
+from kactors.interpreter import classes
 
 _CONSTANTS: Final[dict[str, Any]] = {
     **dict.fromkeys(

@@ -19,7 +19,7 @@ from typing import Any, Final
 import attrs
 from msgpack import ExtType
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.wire.errors import EncodeError, Malformed, UnknownField, UnresolvedName
 from kactors.wire.extensions import RECORD
 from kactors.wire.plain import LEAVES

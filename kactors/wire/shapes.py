@@ -10,7 +10,7 @@ from typing import TypeAlias
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.wire.extensions import Extension
 from kactors.wire.records import is_typeddict
 

@@ -7,7 +7,7 @@ in cycles, and each is compiled when it is first needed.
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from kactors import classes
+from kactors.interpreter import classes
 
 K = TypeVar("K")
 V = TypeVar("V")

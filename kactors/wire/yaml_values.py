@@ -13,7 +13,7 @@ from typing import Any, Final
 import attrs
 import yaml
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.wire.plain_scalars import (
     DEPTH_MAX,
     VALUES_MAX,

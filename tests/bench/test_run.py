@@ -9,7 +9,7 @@ from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.run import METERS, run_workload
 from kactors.bench.workloads.cases import workload_of
 from kactors.bench.workloads.operations import CreateNodes
-from kactors.garbage import frozen_heap
+from kactors.interpreter.garbage import frozen_heap
 from tests.bench.objects import workload
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("young_garbage_only")]

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import click
 
+from kactors.cli.common.output import OutputPath
 from kactors.cli.main import main
-from kactors.cli.output import OutputPath
 
 #: Paths that need not exist and are no results: inputs, and the state of a running cluster.
 _NO_RESULTS = {

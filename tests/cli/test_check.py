@@ -12,7 +12,7 @@ from kactors.checking import linearizability
 from kactors.checking.actions import Cas, DeleteKey, Get, Put
 from kactors.checking.history import parse_history, write_history
 from kactors.checking.operation import Operation
-from kactors.cli.check import check
+from kactors.cli.protocols.check import check
 from tests.checking.histories import hopeless, op
 from tests.checking.test_any_history import as_edn, ordered
 

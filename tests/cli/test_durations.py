@@ -5,9 +5,9 @@ import click
 import pytest
 
 from kactors.api.behaviour_annotations import annotation_problems
-from kactors.cli.etcdctl import etcdctl
-from kactors.cli.options import DURATION, POSITIVE_DURATION
-from kactors.cli.up import parse_knobs
+from kactors.cli.common.options import DURATION, POSITIVE_DURATION
+from kactors.cli.live_cluster.up import parse_knobs
+from kactors.cli.live_etcd.etcdctl import etcdctl
 from kactors.faults import FAULTS, SchemaError, from_yaml, text
 from kactors.node.errors import MalformedBehaviour
 from kactors.node.runtime.behaviour import PREFIX, behaviour_of

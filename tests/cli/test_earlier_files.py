@@ -12,9 +12,9 @@ from click.testing import CliRunner
 
 from kactors.cli.main import main
 from kactors.cluster.live.data_directory import DataDirectory
+from kactors.console.safe_output import NewFile, replace_file, replace_files
 from kactors.forks.forked_process import in_copy
 from kactors.resilience import command as release_command
-from kactors.safe_output import NewFile, replace_file, replace_files
 from kactors.search.failure_files import FailureFiles
 from kactors.search.run_summary import Run
 from tests.cli.commands import COMMANDS, output_options, output_words
@@ -170,7 +170,7 @@ def test_a_full_disk_costs_no_certificate() -> None:
 
 
 def test_a_full_disk_costs_no_saved_session(monkeypatch) -> None:
-    monkeypatch.setattr("kactors.cli.play_commands.ask", lambda *_, **__: "the session")
+    monkeypatch.setattr("kactors.cli.exploration.play_commands.ask", lambda *_, **__: "the session")
     Path("out").mkdir()
     Path("out/session.py").write_text("earlier")
 

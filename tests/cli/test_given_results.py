@@ -10,9 +10,9 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from kactors.cli.chaos.subjects import hunt_command
+from kactors.cli.common.searching import search_options
 from kactors.cli.main import main
-from kactors.cli.searching import search_options
-from kactors.cli.subjects import hunt_command
 from kactors.evidence.notice import Notice
 from kactors.scenario.campaigns.verify import Verification
 from kactors.search.campaign import Campaign
@@ -205,7 +205,7 @@ def test_a_hunt_reorders_the_seeds_of_only_those_scenarios_that_run_fast(given, 
 
 def test_a_store_without_a_finished_run_has_no_history(given):
     Path("store.py").write_text(STORE.format(seconds=0))
-    given("cli.store._hunt", (Campaign(), None, Campaign().judgement))
+    given("cli.protocols.store._hunt", (Campaign(), None, Campaign().judgement))
 
     assert kactors("store store.py --history=history").exit_code == 3
     assert not Path("history").exists()

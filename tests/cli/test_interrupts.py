@@ -5,13 +5,19 @@ import weakref
 
 import pytest
 
-from kactors.signals import handled, interrupts, no_lost_ctrl_c, sigterm_as_ctrl_c, uninterrupted
+from kactors.system.signals import (
+    handled,
+    interrupts,
+    no_lost_ctrl_c,
+    sigterm_as_ctrl_c,
+    uninterrupted,
+)
 
 
 @pytest.fixture
 def pass_time(monkeypatch: pytest.MonkeyPatch) -> list[float]:
     now = [100.0]
-    monkeypatch.setattr("kactors.signals.time.monotonic", lambda: now[0])
+    monkeypatch.setattr("kactors.system.signals.time.monotonic", lambda: now[0])
     return now
 
 

@@ -14,7 +14,7 @@ from kactors.cluster.live.events import EVENT_NAMES
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.verdict import Judgement
 from kactors.operators import Perturbation
-from kactors.operators.report import as_json as perturb_json
+from kactors.operators.results.report import as_json as perturb_json
 from kactors.resilience.check import Check
 from kactors.resilience.repository.outcome import Outcome
 from kactors.scenario.corpus.campaign import as_json as corpus_json

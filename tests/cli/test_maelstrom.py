@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from kactors.cli import maelstrom as command
 from kactors.cli.main import main
+from kactors.cli.protocols import maelstrom as command
 from kactors.faults import At, Bounce, FaultPlan, For, Kill
 from kactors.faults.text import to_plain
 from kactors.search.replay_file import SavedFailure

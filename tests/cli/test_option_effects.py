@@ -106,7 +106,7 @@ def shell(tmp_path_factory):
         # As the fixtures `young_garbage_only` and `runs_not_cut_off`, which last for one test.
         patch.setattr(gc, "collect", lambda _generation=2: collect(1))
         patch.setattr("kactors.search.limits.Limits.enforced", lambda _limits: nullcontext())
-        for module in ("cli.searching", "search.overruns"):  # which could kill pytest
+        for module in ("cli.common.searching", "search.overruns"):  # which could kill pytest
             patch.setattr(f"kactors.{module}.killed_if_stuck", nullcontext)
         use_stand_ins(patch)
         write_inputs()

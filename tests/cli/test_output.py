@@ -15,12 +15,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import kactors
+from kactors.cli.common.options import DURATION, json_option
+from kactors.cli.common.output import echo
+from kactors.cli.common.shared_options import report_option
 from kactors.cli.main import main
-from kactors.cli.options import DURATION, json_option
-from kactors.cli.output import echo
-from kactors.cli.shared_options import report_option
-from kactors.forks.forked_process import Death, in_copy
-from kactors.safe_output import (
+from kactors.console.safe_output import (
     PRIVATE,
     NewFile,
     append_line,
@@ -31,6 +30,7 @@ from kactors.safe_output import (
     write_json,
     write_text,
 )
+from kactors.forks.forked_process import Death, in_copy
 
 
 @click.command()
@@ -227,7 +227,7 @@ def test_an_interruption_before_any_result_is_inconclusive(monkeypatch) -> None:
     def interrupt(*_: object, **__: object) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("kactors.cli.run.run_if_release", interrupt)
+    monkeypatch.setattr("kactors.cli.chaos.run.run_if_release", interrupt)
 
     assert CliRunner().invoke(main, ["run", "master-loss"]).exit_code == 3
 
@@ -270,7 +270,7 @@ def test_commands_print_only_through_the_filter_of_control_characters() -> None:
         if re.search(r"click\.s?echo|Console\(\)\.print", file.read_text())
     }
 
-    assert printing == {"cli/output.py"}
+    assert printing == {"cli/common/output.py"}
 
 
 def test_a_pipe_is_written_to(tmp_path: Path) -> None:

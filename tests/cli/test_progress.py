@@ -6,8 +6,8 @@ from threading import Event, current_thread, main_thread  # noqa: TID251 - that 
 import pytest
 from rich.progress import Progress as Bar
 
-from kactors.cli import progress as module
-from kactors.cli.progress import progress
+from kactors.cli.common import progress as module
+from kactors.cli.common.progress import progress
 from kactors.forks.forked_process import Copy
 
 

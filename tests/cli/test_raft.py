@@ -15,7 +15,7 @@ from unittest.mock import Mock
 import pytest
 from click.testing import CliRunner, Result
 
-from kactors.cli import progress
+from kactors.cli.common import progress
 from kactors.cli.main import main
 from kactors.search import runner
 from kactors.search.limits import TimeUp

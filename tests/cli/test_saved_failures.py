@@ -17,8 +17,8 @@ import attrs
 import pytest
 from click.testing import CliRunner
 
+from kactors.cli.chaos.subjects import hunt_command
 from kactors.cli.main import main
-from kactors.cli.subjects import hunt_command
 from kactors.faults import At, Bounce, FaultPlan, For
 from kactors.forks.forked_process import in_copy
 from kactors.scenario.campaigns.verify import Fingerprint

@@ -7,13 +7,21 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from kactors.cli.chaos.subjects import hunt_command
+from kactors.cli.common.searching import search_options
 from kactors.cli.main import COMMANDS, main
-from kactors.cli.searching import search_options
-from kactors.cli.subjects import hunt_command
+from kactors.console.search_options import (
+    FAULT,
+    JUNIT,
+    MAX_TIME,
+    REPORT,
+    RESUME,
+    RUNS,
+    SEARCH_OPTIONS,
+)
 from kactors.faults.names import MEANINGS
 from kactors.pytest_plugin.search_settings import OFFERED, SearchSettings
 from kactors.scenario.storms.storm import storm_fault_names
-from kactors.search_options import FAULT, JUNIT, MAX_TIME, REPORT, RESUME, RUNS, SEARCH_OPTIONS
 from kactors.testing.raft import OURS, Kind
 from kactors.testing.raft.schedules.fault_choice import NAMES, OPERATIONS, kinds_named
 from kactors.testing.raft.subject import AIMED, RaftSubject

@@ -10,8 +10,8 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
+from kactors.console.safe_output import PRIVATE
 from kactors.forks.forked_process import in_copy
-from kactors.safe_output import PRIVATE
 from tests.cli.commands import COMMANDS, output_words
 from tests.resilience.small_cluster import small_cluster
 from tests.seeds import usually

@@ -8,7 +8,8 @@ from click.testing import CliRunner
 
 from kactors.bench.run import METERS
 from kactors.bench.workloads.cases import CASES
-from kactors.cli import bench, etcdctl_keys
+from kactors.cli import bench
+from kactors.cli.live_etcd import etcdctl_keys
 from kactors.cli.main import COMMANDS, main
 from kactors.etcd.messages import SortTarget
 

@@ -7,8 +7,8 @@ import pytest
 from click.testing import CliRunner
 from rich.console import Console
 
+from kactors.cli.live_cluster.up_display import Lines, Table
 from kactors.cli.main import main
-from kactors.cli.up_display import Lines, Table
 from kactors.cluster.live.events import (
     ClusterEvent,
     ProcessEnded,

@@ -18,9 +18,9 @@ from kactors.cluster import (
     SimulatedCluster,
     Topology,
 )
-from kactors.exports import exported_names
 from kactors.faults import At, Bounce, For
 from kactors.faults.errors import UnknownHostError
+from kactors.interpreter.exports import exported_names
 from kactors.scenario import deployment
 from kactors.scheduler.framework.plugin import ScorePlugin
 

@@ -2,7 +2,7 @@ import secrets  # noqa: TID251 - the nightly run looks for new failures
 
 import pytest
 
-from kactors import platforms
+from kactors.system import platforms
 from tests.differential.harness import Comparison, generator_names, load
 from tests.seeds import usually
 

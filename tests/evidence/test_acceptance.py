@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kactors.console.search_options import ACCEPT, ACCEPT_FILE
 from kactors.evidence.acceptance import Acceptance, Rule, WarningText
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, judge
-from kactors.search_options import ACCEPT, ACCEPT_FILE
 
 WEB = Notice("down", "Web is\n  down", workload="web")
 DB = Notice("down", "db is down", workload="db")

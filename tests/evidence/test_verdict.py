@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kactors.console.safe_output import printable
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, judge
-from kactors.safe_output import printable
 
 NO_FAULT = Coverage(faults_listed=1, random_faults=True, untested={"storm": "no fault"})
 COVERAGES = st.builds(

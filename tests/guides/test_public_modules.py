@@ -8,7 +8,7 @@ from importlib import import_module
 import pytest
 
 from kactors import PUBLIC_MODULES
-from kactors.exports import exported_names
+from kactors.interpreter.exports import exported_names
 from tests.guides.programs import ROOT
 
 FOLDERS = ("docs/guides", "docs/found", "scenarios", "examples")

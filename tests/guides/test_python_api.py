@@ -4,7 +4,7 @@ import inspect
 import re
 
 from kactors import PUBLIC_MODULES
-from kactors.exports import exported_names
+from kactors.interpreter.exports import exported_names
 from tools.internal_members import internal_members
 from tools.python_api import docstring_as_markdown
 from tools.refresh_docs import DOCS

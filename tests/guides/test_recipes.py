@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kactors.cli.scenarios import show
+from kactors.cli.common.scenarios import show
 from kactors.scenario.loader import load
 from tests.seeds import usually
 

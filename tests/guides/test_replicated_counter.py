@@ -5,8 +5,8 @@ from unittest.mock import patch
 import pytest
 from click.testing import CliRunner
 
+from kactors.cli.chaos.subjects import hunt_command
 from kactors.cli.main import main
-from kactors.cli.subjects import hunt_command
 from tests.guides.programs import load
 from tests.seeds import for_seeds, usually
 

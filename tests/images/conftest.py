@@ -1,6 +1,6 @@
 import pytest
 
-from kactors import platforms
+from kactors.system import platforms
 
 
 @pytest.fixture(autouse=True)

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from kactors import platforms
 from kactors.images import ImageError, load_images, write_archive
+from kactors.system import platforms
 from tests.images.archives import Layout, member, packed, saved, spread, tar
 
 LAYER = tar(member("app"))

@@ -6,7 +6,7 @@ import pytest
 
 from kactors.images import ImageError, StandIn, load_images
 from kactors.node.runtime.programs.stand_ins import probe_error
-from kactors.operators.snapshots import Settled
+from kactors.operators.runs.snapshots import Settled
 from kactors.runtime import sleep
 from kactors.runtime.sim import run
 from kactors.scenario import (

@@ -6,7 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from kactors.operators import samples, spec_confirmations, spec_runs, spec_sample
+from kactors.operators.inputs import samples
+from kactors.operators.specs import confirmations as spec_confirmations
+from kactors.operators.specs import runs as spec_runs
+from kactors.operators.specs import sample as spec_sample
 from kactors.scenario.oracles import end_state
 from tests.seeds import usually
 

@@ -8,7 +8,7 @@ import attrs
 import pytest
 
 from kactors.faults import At, FaultPlan, For, Pause
-from kactors.operators.plans import Planner
+from kactors.operators.faults.plans import Planner
 from kactors.search.runner import Runner
 from tests.operators.test_operators import kactors
 

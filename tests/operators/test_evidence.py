@@ -8,12 +8,12 @@ import pytest
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.operators.campaign import _Campaign
-from kactors.operators.fault_campaign import FaultCampaign
-from kactors.operators.findings import Tried
-from kactors.operators.ledger import Checkpoint, Ledger
-from kactors.operators.observation import Observed
-from kactors.operators.spec_campaign import SpecCampaign
-from kactors.operators.workloads import Subject, Workload
+from kactors.operators.faults.campaign import FaultCampaign
+from kactors.operators.inputs.workloads import Subject, Workload
+from kactors.operators.results.findings import Tried
+from kactors.operators.results.ledger import Checkpoint, Ledger
+from kactors.operators.runs.observation import Observed
+from kactors.operators.specs.campaign import SpecCampaign
 from kactors.scenario import Apply, Scenario
 from kactors.search.runner import Runner
 
@@ -71,7 +71,7 @@ def test_a_resumed_campaign_has_the_ids_and_the_evidence_of_earlier_runs(tmp_pat
 
 @pytest.mark.reports("repeated-error")
 def test_a_repeated_error_is_one_warning_for_all_workloads(monkeypatch):
-    monkeypatch.setattr("kactors.operators.fault_campaign.lasting_error", lambda _: "no login")
+    monkeypatch.setattr("kactors.operators.faults.campaign.lasting_error", lambda _: "no login")
     ledger = Ledger(*[print] * 5, Checkpoint(), Runner())
     faults = FaultCampaign(SimpleNamespace(name="db"), ledger, deque(), [], 1, print)
     for workload in ("db-create", "db-larger"):

@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import pytest
 
 from kactors.operators import command
-from kactors.operators.findings import Circumstances, Found, _history, _step_summary
-from kactors.operators.logs import is_error, last_panic, lines_around, panic_place, readable
-from kactors.operators.observation import ObjectEvent, Observed
+from kactors.operators.results.findings import Circumstances, Found, _history, _step_summary
+from kactors.operators.runs.logs import is_error, last_panic, lines_around, panic_place, readable
+from kactors.operators.runs.observation import ObjectEvent, Observed
 from kactors.scenario import Patch, Scenario
 from kactors.search.failure_files import FailureFiles
 

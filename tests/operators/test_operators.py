@@ -9,9 +9,9 @@ from click.testing import CliRunner, Result
 
 from kactors.cli.main import main
 from kactors.operators import Workload, perturb
-from kactors.operators.report import as_text
-from kactors.operators.samples import Samples
-from kactors.operators.stage import started
+from kactors.operators.inputs.samples import Samples
+from kactors.operators.results.report import as_text
+from kactors.operators.runs.stage import started
 from kactors.scenario import Scenario, Topology, deployment
 from kactors.scenario.errors import InvalidScenario
 

@@ -11,20 +11,20 @@ import pytest
 
 from kactors.evidence.acceptance import Acceptance, WarningText
 from kactors.evidence.verdict import fault_took_effect
-from kactors.operators.acceptance import marked, sightings_in, with_causes
 from kactors.operators.command import SavedCampaign
-from kactors.operators.findings import (
+from kactors.operators.inputs.workloads import Subject
+from kactors.operators.results.acceptance import marked, sightings_in, with_causes
+from kactors.operators.results.findings import (
     Circumstances,
     Found,
     Perturbation,
     Sighting,
     with_numbered_panics,
 )
-from kactors.operators.option_workloads import OptionWorkloads
-from kactors.operators.spec_changes import spec_changes
-from kactors.operators.spec_probes import Probe, Steps
-from kactors.operators.spec_runs import Reaction
-from kactors.operators.workloads import Subject
+from kactors.operators.specs.changes import spec_changes
+from kactors.operators.specs.option_workloads import OptionWorkloads
+from kactors.operators.specs.probes import Probe, Steps
+from kactors.operators.specs.runs import Reaction
 from kactors.resilience.accept_rules import named_causes
 from kactors.resilience.terms import Cause
 from kactors.scenario import Scenario

@@ -13,12 +13,12 @@ from kactors.evidence.notice import Notice
 from kactors.faults.host import KillActor
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators import Workload, perturb
-from kactors.operators.component import Component, component_of
-from kactors.operators.diagnosis import awaits_replacement, lasting_error, may_still_come
-from kactors.operators.fault_campaign import _held_up_work
-from kactors.operators.observation import Effect, ObjectEvent, Observed, Written
-from kactors.operators.plans import Perturbed, Planner
-from kactors.operators.samples import Samples
+from kactors.operators.faults.campaign import _held_up_work
+from kactors.operators.faults.plans import Perturbed, Planner
+from kactors.operators.inputs.samples import Samples
+from kactors.operators.runs.component import Component, component_of
+from kactors.operators.runs.diagnosis import awaits_replacement, lasting_error, may_still_come
+from kactors.operators.runs.observation import Effect, ObjectEvent, Observed, Written
 from kactors.scenario import Delete, Scenario
 from kactors.scenario.runner.end_differences import Difference
 from kactors.scenario.runner.end_state import History

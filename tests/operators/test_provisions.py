@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from kactors.operators.installation import Installation
-from kactors.operators.observation import Observed
-from kactors.operators.operator_pod import arguments_of
-from kactors.operators.provisions import Needs, Provisions
+from kactors.operators.inputs.installation import Installation
+from kactors.operators.inputs.operator_pod import arguments_of
+from kactors.operators.inputs.provisions import Needs, Provisions
+from kactors.operators.runs.observation import Observed
 from kactors.scenario import manifests
 from kactors.scenario.stand_ins import is_stand_in
 from tests.operators import test_operators

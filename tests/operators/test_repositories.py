@@ -11,9 +11,9 @@ import pytest
 
 from kactors.api.meta import name_of
 from kactors.images import Image
-from kactors.operators.installation import Installation
-from kactors.operators.operator_pod import command_in
-from kactors.operators.samples import Samples
+from kactors.operators.inputs.installation import Installation
+from kactors.operators.inputs.operator_pod import command_in
+from kactors.operators.inputs.samples import Samples
 from kactors.programs.native import NativeUnavailable, check_available
 from kactors.scenario.errors import InvalidScenario
 from tests.operators.conftest import DEFINITION, OPERATOR, SAMPLE

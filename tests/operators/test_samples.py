@@ -10,10 +10,10 @@ import pytest
 from kactors.api.meta import name_of
 from kactors.client.resources import JSON_PATCH
 from kactors.cluster.cert_manager import cert_manager_definitions
-from kactors.operators.field_values import other_texts
-from kactors.operators.installation import Installation
-from kactors.operators.named_fields import changes_of
-from kactors.operators.samples import Samples
+from kactors.operators.inputs.field_values import other_texts
+from kactors.operators.inputs.installation import Installation
+from kactors.operators.inputs.named_fields import changes_of
+from kactors.operators.inputs.samples import Samples
 from kactors.programs.native import NativeUnavailable, check_available
 from kactors.scenario import (
     Apply,

@@ -7,7 +7,8 @@ from types import SimpleNamespace
 import attrs
 import pytest
 
-from kactors.operators import Workload, perturb, stage
+from kactors.operators import Workload, perturb
+from kactors.operators.runs import stage
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario import CustomProgram, Scenario, Topology
 from kactors.scenario.oracles.busy_loops import Streak

@@ -7,12 +7,12 @@ import attrs
 import pytest
 
 from kactors.api.custom.validation import compile_schema
-from kactors.operators.diagnosis import unfinished_state
-from kactors.operators.snapshots import EXISTS, Fact
-from kactors.operators.spec_changes import Edit, SpecChange, spec_changes
-from kactors.operators.spec_checks import SpecChecks
-from kactors.operators.spec_probes import Probe, Steps
-from kactors.operators.spec_runs import Baseline, Reaction
+from kactors.operators.runs.diagnosis import unfinished_state
+from kactors.operators.runs.snapshots import EXISTS, Fact
+from kactors.operators.specs.changes import Edit, SpecChange, spec_changes
+from kactors.operators.specs.checks import SpecChecks
+from kactors.operators.specs.probes import Probe, Steps
+from kactors.operators.specs.runs import Baseline, Reaction
 from tests.operators.test_operators import kactors
 from tests.search.test_junit import assert_fits_jenkins
 

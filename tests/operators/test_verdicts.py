@@ -7,10 +7,10 @@ from pathlib import Path
 import attrs
 import pytest
 
-from kactors.operators.diagnosis import possible_wait, waits_at_end
-from kactors.operators.observation import ObjectEvent, Observed, Written
-from kactors.operators.spec_changes import spec_changes
-from kactors.operators.twin_samples import Twins
+from kactors.operators.runs.diagnosis import possible_wait, waits_at_end
+from kactors.operators.runs.observation import ObjectEvent, Observed, Written
+from kactors.operators.specs.changes import spec_changes
+from kactors.operators.specs.twin_samples import Twins
 from tests.operators.test_operators import kactors
 
 DEFINITION = """

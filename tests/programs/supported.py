@@ -19,7 +19,7 @@ from aiohttp import web
 
 from kactors.actors import World
 from kactors.evidence.digest import Digest
-from kactors.garbage import collect_rarely
+from kactors.interpreter.garbage import collect_rarely
 from kactors.transport.link import LinkRule
 
 Main = Callable[[], Coroutine[Any, Any, None]]

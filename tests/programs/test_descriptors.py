@@ -15,10 +15,10 @@ from contextlib import suppress
 import pytest
 from OpenSSL import SSL
 
-from kactors import platforms
 from kactors.forks.forked_process import in_copy
 from kactors.programs.network.lending import call_lending
 from kactors.programs.network.sockets import Descriptor
+from kactors.system import platforms
 from tests.programs.test_datagrams import run_beside
 from tests.programs.test_sockets import alone, contexts, pair
 

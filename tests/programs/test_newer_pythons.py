@@ -14,12 +14,12 @@ from pathlib import Path
 
 import pytest
 
-from kactors import platforms
 from kactors.actors import World
 from kactors.actors.asyncio_use import Use, find_use
 from kactors.forks.forked_process import in_copy
 from kactors.programs.errors import NotSimulated
 from kactors.programs.processes import blocked
+from kactors.system import platforms
 from tests.programs.running import run
 
 COLOUR = ContextVar("colour", default="none")

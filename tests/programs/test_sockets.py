@@ -18,12 +18,12 @@ import tracemalloc
 
 import pytest
 
-from kactors import platforms
 from kactors.faults import At, Bounce, For, Kill, Partition, Pause
 from kactors.forks.forked_process import in_copy
 from kactors.programs import NotSimulated, ProgramError
 from kactors.programs.loops.host_loop import run_on_host_loop
 from kactors.runtime.sim.errors import DeadlockError
+from kactors.system import platforms
 from tests.programs.running import run
 from tests.programs.test_datagrams import echo, run_beside
 from tests.programs.test_network import CA, SERVER, serve

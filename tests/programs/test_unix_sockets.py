@@ -13,9 +13,9 @@ import anyio
 import pytest
 import trustme
 
-from kactors import platforms
 from kactors.forks.forked_process import in_copy
 from kactors.programs.errors import NotSimulated
+from kactors.system import platforms
 from tests.programs.running import run
 from tests.programs.test_network import echo
 

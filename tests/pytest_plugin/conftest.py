@@ -5,7 +5,7 @@ import sys
 import pytest
 from _pytest.pytester import SysModulesSnapshot
 
-from kactors.preloading import installed_modules
+from kactors.interpreter.preloading import installed_modules
 from kactors.programs import patches
 
 

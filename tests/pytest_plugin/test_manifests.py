@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kactors.errors import KactorsError
-from kactors.operators.manifests import read_manifests
+from kactors.operators.inputs.manifests import read_manifests
 
 
 def test_a_key_that_stands_there_twice_is_refused(tmp_path: Path) -> None:

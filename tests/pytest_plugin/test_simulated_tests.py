@@ -10,8 +10,8 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from kactors.platforms import IS_LINUX
 from kactors.runtime.sim.timing import TIMINGS
+from kactors.system.platforms import IS_LINUX
 
 pytest_plugins = "pytester"
 

@@ -9,7 +9,7 @@ from xml.etree import ElementTree as ET
 import pytest
 from click.testing import CliRunner
 
-from kactors.cli import run_release
+from kactors.cli.chaos import run_release
 from kactors.cli.main import main
 from kactors.resilience.check import Check
 from kactors.resilience.patches import as_yaml

@@ -12,10 +12,10 @@ from click.testing import CliRunner
 
 from kactors.api.manifest_folders import folder_contents
 from kactors.checking.any_history import read_any_history
-from kactors.cli.options import fault_plan_option
+from kactors.cli.common.options import fault_plan_option
 from kactors.cluster import read_manifests
 from kactors.errors import KactorsError
-from kactors.operators import manifests as operator_manifests
+from kactors.operators.inputs import manifests as operator_manifests
 from kactors.scenario import manifests
 from kactors.scenario.loader import find_files, load
 from kactors.scenario.manifest_files import parse_source, read_source

@@ -11,9 +11,9 @@ from kactors.client import Controller
 from kactors.client.informer import ResourceEventHandlerFuncs
 from kactors.faults.when import matches_address
 from kactors.operators import UnknownComponent, perturb
-from kactors.operators.component import component_of
-from kactors.operators.ledger import Checkpoint
-from kactors.operators.report import as_junit, as_text
+from kactors.operators.results.ledger import Checkpoint
+from kactors.operators.results.report import as_junit, as_text
+from kactors.operators.runs.component import component_of
 from kactors.scenario import Apply, CustomController, CustomProgram, Scenario, Topology
 from kactors.scenario.corpus.planted_bugs import load_planted
 from kactors.scenario.errors import InvalidScenario
@@ -102,7 +102,7 @@ def test_a_kubelet_needs_a_node() -> None:
 @pytest.mark.usefixtures("one_reference")
 @pytest.mark.reports("run-not-judged")
 def test_a_run_that_was_not_judged_is_no_pass_even_when_resumed(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr("kactors.operators.fault_runs.may_still_come", lambda *_: True)
+    monkeypatch.setattr("kactors.operators.faults.runs.may_still_come", lambda *_: True)
     scenario = attrs.evolve(SCENARIO, converge_s=25)
     for _ in range(2):
         checkpoint = Checkpoint(tmp_path / "journal")

@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 import kactors.scenario
-from kactors.cli import list as list_command
+from kactors.cli.chaos import list as list_command
 from kactors.cli.main import main
 from kactors.client import Controller
 from kactors.cluster.knobs import KNOBS

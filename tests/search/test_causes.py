@@ -10,8 +10,8 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.actors import World
+from kactors.cli.common.searching import search_options
 from kactors.cli.main import main
-from kactors.cli.searching import search_options
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.faults import At, FaultPlan, For, Pause

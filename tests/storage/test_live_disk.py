@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from kactors import platforms
 from kactors.runtime import ClosedResourceError, checkpoint, open_nursery
 from kactors.storage import live_disk
 from kactors.storage.errors import DiskInUseError, DiskPathError, WalBrokenError
 from kactors.storage.live_disk import INLINE_BYTES, LOCK_NAME, LiveDisk, SyncExecutor
 from kactors.storage.snapshot import SnapshotStore
 from kactors.storage.wal import Wal
+from kactors.system import platforms
 from tests.loops import both_loops, run_chosen
 
 pytestmark = pytest.mark.live

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from kactors import safe_output
+from kactors.console import safe_output
 from kactors.storage.user_files import replacing
 
 

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.api.dumps.dump import Dump
-from kactors.cli.whatif import whatif
+from kactors.cli.exploration.whatif import whatif
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.scenario import deployment
 from kactors.scheduler.config import Profile, SchedulerConfig

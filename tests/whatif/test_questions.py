@@ -9,8 +9,8 @@ import yaml
 from click.testing import CliRunner, Result
 
 from kactors.api.dumps.dump import Dump
-from kactors.cli.explain import explain
-from kactors.cli.whatif import whatif
+from kactors.cli.exploration.explain import explain
+from kactors.cli.exploration.whatif import whatif
 from kactors.whatif import BadDump, DumpedCluster, WhatIfError, forecast, simulation
 from tests.whatif.dumps import budget, node, pod, write_json, write_yaml
 

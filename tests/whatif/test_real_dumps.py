@@ -7,7 +7,7 @@ import pytest
 
 from kactors.api.objects import replaced
 from kactors.api.patch.three_way import with_last_applied
-from kactors.cli.whatif import whatif
+from kactors.cli.exploration.whatif import whatif
 from kactors.controllers.daemonset.decisions import fitness
 from kactors.scheduler.config import Profile, SchedulerConfig
 from kactors.whatif import forecast, simulation

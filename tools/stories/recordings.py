@@ -11,7 +11,7 @@ from typing import Final, Self
 import attrs
 import click
 
-from kactors.safe_output import replace_file
+from kactors.console.safe_output import replace_file
 from tools.real_cluster.programs import KUBERNETES
 from tools.stories.story import Story, Trace
 

@@ -16,7 +16,7 @@ from typing import Any
 import attrs
 import click
 
-from kactors.safe_output import replace_file
+from kactors.console.safe_output import replace_file
 from tools.real_cluster.namespaces import isolated_arguments, isolated_command
 from tools.real_cluster.programs import KUBERNETES, Programs
 from tools.stories.player import play

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 
 import attrs
 
-from kactors import classes
 from kactors.api.custom.forms import OF_EVERY_OBJECT, EmbeddedCheck, Form, ListCheck
 from kactors.api.errors import BadRequest
 from kactors.api.field_errors import FieldError
 from kactors.api.objects import Object, deep_copy
 from kactors.api.patch.apply.shapes import ATOMIC, UNTYPED, Shape, scalar_shape, shape_of
 from kactors.api.schema import Conformed, conform
+from kactors.interpreter import classes
 
 if TYPE_CHECKING:
     from kactors.api.custom.rules import RuleCheck

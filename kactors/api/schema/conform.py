@@ -14,7 +14,6 @@ from typing import Any, Final
 
 from msgpack import unpackb
 
-from kactors import classes
 from kactors.api.codec import Memo
 from kactors.api.errors import BadRequest, MalformedQuantity, MalformedTime
 from kactors.api.features import MINOR
@@ -22,6 +21,7 @@ from kactors.api.objects import Object, deep_copy
 from kactors.api.quantity import canonical
 from kactors.api.schema.types import Field, definition
 from kactors.api.times import format_micro_time, format_time, parse_time
+from kactors.interpreter import classes
 
 # Faults of texts that are no times, in the words of Go's reader.
 #

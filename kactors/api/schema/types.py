@@ -14,10 +14,10 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import UnknownKind
 from kactors.api.features import MINOR, validated_with
 from kactors.api.objects import Object, deep_copy
+from kactors.interpreter import classes
 
 
 @classes.frozen

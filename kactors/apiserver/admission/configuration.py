@@ -10,7 +10,6 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.names import is_dns1123_label, is_dns1123_subdomain
 from kactors.api.pod_security import LEVELS
 from kactors.apiserver.admission.plugin import Plugin
@@ -24,6 +23,7 @@ from kactors.apiserver.admission.pod_security import (
 )
 from kactors.apiserver.errors import BadServerConfig
 from kactors.apiserver.registry.quotas import LimitedResource
+from kactors.interpreter import classes
 from kactors.wire.documents import MalformedDocument, read_documents
 
 _FILES: Final = ("apiserver.config.k8s.io/v1", "apiserver.k8s.io/v1alpha1")

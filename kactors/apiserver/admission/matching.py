@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import ExpressionError
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import labels_of
@@ -16,6 +15,7 @@ from kactors.api.objects import Object
 from kactors.api.resource import Conversion, Resource, scale_of, set_scale
 from kactors.apiserver.admission.plugin import AdmissionRequest, Plugin
 from kactors.apiserver.backend import Backend
+from kactors.interpreter import classes
 
 if TYPE_CHECKING:
     from kactors.apiserver.converter import Converter

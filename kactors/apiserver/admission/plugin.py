@@ -9,7 +9,6 @@ from typing import ClassVar, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import Forbidden
 from kactors.api.names import is_generated, is_qualified_name
 from kactors.api.objects import Object, deep_copy
@@ -19,6 +18,7 @@ from kactors.apiserver.audit.event import Notes
 from kactors.apiserver.audit.policy import METADATA
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.backend import Backend
+from kactors.interpreter import classes
 
 #: The schemas of the subresources whose bodies have a kind of their own.
 _BODIES: Final = {

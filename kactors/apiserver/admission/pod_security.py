@@ -13,7 +13,6 @@ from typing import ClassVar, Final, NamedTuple
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import Invalid
 from kactors.api.features import MINOR, PATCHES
 from kactors.api.field_errors import FieldError, aggregate, invalid
@@ -22,6 +21,7 @@ from kactors.api.objects import Object, field
 from kactors.api.pod_security import LEVELS, pod_security_violations
 from kactors.apiserver.admission.plugin import AdmissionRequest, Operation, Plugin
 from kactors.apiserver.cache.watchers import Scope
+from kactors.interpreter import classes
 
 _PREFIX: Final = "pod-security.kubernetes.io/"
 MODES: Final = ("enforce", "audit", "warn")

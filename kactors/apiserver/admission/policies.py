@@ -6,7 +6,6 @@ Source: ``staging/src/k8s.io/apiserver/pkg/admission/plugin/policy/generic`` of 
 
 from typing import Any, ClassVar, Final
 
-from kactors import classes
 from kactors.api.codec import decode
 from kactors.api.errors import ExpressionError
 from kactors.api.labels import LabelSelector
@@ -28,6 +27,7 @@ from kactors.apiserver.admission.plugin import AdmissionRequest, Operation, Plug
 from kactors.apiserver.cache.watch_cache import WatchCache
 from kactors.apiserver.cache.watchers import EVERYTHING, Scope
 from kactors.apiserver.storage import key_of
+from kactors.interpreter import classes
 
 _DEFINITIONS: Final = ("apiextensions.k8s.io", "customresourcedefinitions")
 _NO_PARAMETERS: Final = (

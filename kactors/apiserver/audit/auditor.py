@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import orjson
 
-from kactors import classes
 from kactors.api.codec import decode, encode
 from kactors.api.errors import ApiError, InternalError
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch, WatchBatch
@@ -19,6 +18,7 @@ from kactors.apiserver.authentication.user import User
 from kactors.apiserver.handlers.watch import Sink, failure
 from kactors.apiserver.messages import CheckPath
 from kactors.apiserver.request_info import attributes_of
+from kactors.interpreter import classes
 from kactors.wire import evolve
 
 if TYPE_CHECKING:

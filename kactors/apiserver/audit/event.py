@@ -9,7 +9,6 @@ from urllib.parse import urlencode
 
 import attrs
 
-from kactors import classes
 from kactors.api.codec import decode, decode_patch
 from kactors.api.errors import BadRequest
 from kactors.api.objects import Object, field
@@ -21,6 +20,7 @@ from kactors.apiserver.authentication.user import User, account_of
 from kactors.apiserver.messages import CheckPath
 from kactors.apiserver.registry.field_manager import manager_of
 from kactors.apiserver.request_info import attributes_of
+from kactors.interpreter import classes
 
 Asked = ApiRequest | ApiWatch | CheckPath
 

@@ -14,8 +14,8 @@ from tempfile import TemporaryDirectory
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from kactors import classes
 from kactors.apiserver.errors import BadServerConfig
+from kactors.interpreter import classes
 from kactors.wire.documents import MalformedDocument, read_documents
 
 #: Events wait in a buffer, and are sent beside the requests.

@@ -8,9 +8,9 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from kactors import classes
 from kactors.api.names import is_dns1123_subdomain
 from kactors.apiserver.errors import BadServerConfig
+from kactors.interpreter import classes
 from kactors.wire.documents import MalformedDocument, read_documents
 
 NONE, METADATA, REQUEST, REQUEST_RESPONSE = range(4)

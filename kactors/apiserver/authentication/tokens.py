@@ -21,10 +21,10 @@ import attrs
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePrivateKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from kactors import classes
 from kactors.api.objects import Object
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.errors import BadServerConfig, TokenRefused
+from kactors.interpreter import classes
 
 if TYPE_CHECKING:
     from jwt import PyJWK

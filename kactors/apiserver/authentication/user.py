@@ -7,8 +7,8 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 
 SYSTEM_PRIVILEGED: Final = "system:masters"
 AUTHENTICATED: Final = "system:authenticated"

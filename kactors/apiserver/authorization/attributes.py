@@ -5,11 +5,11 @@ Source: ``staging/src/k8s.io/apiserver/pkg/authorization/authorizer`` of Kuberne
 
 from html import escape
 
-from kactors import classes
 from kactors.api.errors import Forbidden
 from kactors.api.fields import EVERY_FIELD, FieldSelector
 from kactors.api.go_text import quoted
 from kactors.apiserver.authentication.user import User
+from kactors.interpreter import classes
 
 
 @classes.frozen

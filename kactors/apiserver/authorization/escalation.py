@@ -15,7 +15,6 @@ import json
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.errors import Forbidden, NotFound
 from kactors.api.objects import Object, field
 from kactors.api.resource import Resource
@@ -23,6 +22,7 @@ from kactors.apiserver.authentication.user import SYSTEM_PRIVILEGED, User
 from kactors.apiserver.authorization.attributes import Attributes
 from kactors.apiserver.authorization.authorizer import Authorizer
 from kactors.apiserver.registry.write import Write
+from kactors.interpreter import classes
 
 _GROUP: Final = "rbac.authorization.k8s.io"
 _ROLES: Final[Mapping[str, str]] = {"Role": "roles", "ClusterRole": "clusterroles"}

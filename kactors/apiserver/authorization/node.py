@@ -11,7 +11,6 @@ AuthorizeNodeWithSelectors.
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from kactors import classes
 from kactors.api.features import MINOR, enabled
 from kactors.api.meta import annotations_of, namespace_of
 from kactors.api.objects import Object, field
@@ -28,6 +27,7 @@ from kactors.apiserver.authorization.rbac import rule_allows
 from kactors.apiserver.cache.watch_cache import Caches, WatchCache
 from kactors.apiserver.cache.watchers import Scope
 from kactors.apiserver.policy import node_rules
+from kactors.interpreter import classes
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
 

@@ -15,13 +15,13 @@ Kubernetes.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.apiserver.authentication.user import User, account_of, service_account_name
 from kactors.apiserver.authorization.attributes import Attributes
 from kactors.apiserver.cache.watch_cache import WatchCache
 from kactors.apiserver.cache.watchers import EVERYTHING, Scope
+from kactors.interpreter import classes
 
 _ALL: Final = "*"
 #: Answers that are remembered: clients choose the questions, so there must be an end to them.

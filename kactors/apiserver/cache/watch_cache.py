@@ -21,7 +21,6 @@ from typing import Final
 
 from sortedcontainers import SortedDict
 
-from kactors import classes
 from kactors.api.codec import decode
 from kactors.api.errors import BadRequest, InternalError
 from kactors.api.fields import FieldSelector
@@ -34,6 +33,7 @@ from kactors.apiserver.cache.watchers import Scope, Watcher, Watchers, scopes_of
 from kactors.apiserver.errors import RevisionGone
 from kactors.apiserver.storage import Stored, key_of, name_in, namespace_prefix, prefix_of
 from kactors.etcd.key_range import prefix_end
+from kactors.interpreter import classes
 from kactors.wire.sharing import shared
 
 Trigger = Callable[[Object], str]

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 import attrs
 
-from kactors import classes
 from kactors.api.codec import encode
 from kactors.api.errors import ApiError, TooManyRequests
 from kactors.api.meta import name_of, uid_of
@@ -26,6 +25,7 @@ from kactors.apiserver.cache.watchers import EVERYTHING
 from kactors.apiserver.handlers.watch import Sink, failure
 from kactors.apiserver.messages import CheckPath
 from kactors.apiserver.request_info import attributes_of
+from kactors.interpreter import classes
 from kactors.wire import evolve
 
 if TYPE_CHECKING:

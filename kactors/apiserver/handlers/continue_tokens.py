@@ -8,8 +8,8 @@ import re
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Final
 
-from kactors import classes
 from kactors.apiserver.errors import BadContinueToken
+from kactors.interpreter import classes
 
 _STRAY: Final = re.compile("[^0-9A-Za-z_-]").search
 _VERSION: Final = "meta.k8s.io/v1"

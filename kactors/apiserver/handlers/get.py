@@ -6,7 +6,6 @@ Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/handlers/get.go`` of Kubern
 from collections.abc import Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.errors import BadRequest, Expired, NotFound, ServiceUnavailable, Timeout
 from kactors.api.objects import Object, put
 from kactors.api.requests import ApiResponse
@@ -19,6 +18,7 @@ from kactors.apiserver.handlers.continue_tokens import INCONSISTENT, Continuatio
 from kactors.apiserver.options import EXACT, ListOptions, Query, revision_in
 from kactors.apiserver.storage import key_of, namespace_prefix, prefix_of
 from kactors.etcd.errors import FutureRevision
+from kactors.interpreter import classes
 
 
 async def get(

@@ -8,7 +8,6 @@ from typing import Any, Final
 
 import orjson
 
-from kactors import classes
 from kactors.api.errors import BadRequest, Invalid, UnsupportedMediaType
 from kactors.api.field_errors import invalid
 from kactors.api.go_text import printed
@@ -19,6 +18,7 @@ from kactors.api.patch.apply import APPLY
 from kactors.api.resource import Structure
 from kactors.api.schema.conform import json_type
 from kactors.apiserver.handlers.bodies import check_size, other_kind_text, shaped
+from kactors.interpreter import classes
 from kactors.wire import WireError, decode_value
 
 _ACCEPTED: Final = (JSON, MERGE, STRATEGIC, APPLY)

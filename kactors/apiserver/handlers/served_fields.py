@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
-from kactors import classes
 from kactors.api.codec import decode, encode
 from kactors.api.errors import ApiError, MalformedSelector
 from kactors.api.fields import FieldSelector
@@ -25,6 +24,7 @@ from kactors.apiserver.handlers.get import read_page
 from kactors.apiserver.handlers.watch import Sink
 from kactors.apiserver.options import EXACT, ListOptions, Query
 from kactors.apiserver.registry.served_versions import to_served
+from kactors.interpreter import classes
 from kactors.wire import evolve
 
 if TYPE_CHECKING:

@@ -13,7 +13,6 @@ from functools import lru_cache
 from math import exp
 from typing import Final, Protocol
 
-from kactors import classes
 from kactors.api.codec import encode
 from kactors.api.errors import ApiError, Expired, ServiceUnavailable
 from kactors.api.objects import Object
@@ -25,6 +24,7 @@ from kactors.apiserver.cache.watch_cache import select
 from kactors.apiserver.cache.watchers import Watcher
 from kactors.apiserver.errors import RevisionGone
 from kactors.apiserver.options import ListOptions
+from kactors.interpreter import classes
 from kactors.runtime import current_time
 
 #: A watch that has lasted for fewer seconds since its first bookmark ends without another.

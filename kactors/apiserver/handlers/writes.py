@@ -7,7 +7,6 @@ patch.go.
 from collections.abc import Callable
 from typing import Final
 
-from kactors import classes
 from kactors.api.codec import encode
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
@@ -30,6 +29,7 @@ from kactors.apiserver.subresources.binding import bind, plan_binding
 from kactors.apiserver.subresources.eviction import evict
 from kactors.apiserver.subresources.scale import apply_scale, read_scale, update_scale
 from kactors.apiserver.subresources.token import create_token
+from kactors.interpreter import classes
 from kactors.wire import maker
 
 _response: Final = maker(ApiResponse)

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-from kactors import __version__, platforms
+from kactors import __version__
 from kactors.actors.actor import Actor
 from kactors.api.codec import decode
 from kactors.api.objects import Object
@@ -22,6 +22,7 @@ from kactors.api.releases import full_version
 from kactors.api.resource import Resource
 from kactors.apiserver.http.config import HttpFrontConfig
 from kactors.apiserver.messages import ExtensionKinds
+from kactors.system import platforms
 
 #: The parameters of the media type of the aggregated document, as clients send them in ``Accept``.
 AGGREGATED: Final = ";g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"

@@ -14,7 +14,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.codec import Memo, is_paranoid
 from kactors.api.errors import BadRequest, MalformedPatch
 from kactors.api.go_text import json_text
@@ -31,6 +30,7 @@ from kactors.api.schema.types import fill_written
 from kactors.apiserver.authentication.user import User, node_of
 from kactors.apiserver.policy import controller_accounts
 from kactors.apiserver.registry.served_versions import ServedVersions, alone, shape_in
+from kactors.interpreter import classes
 
 #: The manager that takes over the fields of client-side ``kubectl apply``.
 _KUBECTL: Final = "kubectl"

@@ -18,9 +18,9 @@ Source: ``staging/src/k8s.io/apiserver/pkg/storage/etcd3/store.go`` of Kubernete
 
 from collections.abc import Awaitable, Callable
 
-from kactors import classes
 from kactors.api.errors import ApiError
 from kactors.apiserver.storage import NO_CLAIMS, Claims, Storage, Stored, Swapped
+from kactors.interpreter import classes
 
 
 @classes.define

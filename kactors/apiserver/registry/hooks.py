@@ -2,7 +2,6 @@
 
 from typing import Final
 
-from kactors import classes
 from kactors.api.errors import Invalid
 from kactors.api.field_errors import forbidden
 from kactors.api.kinds.core import NAMESPACE
@@ -11,6 +10,7 @@ from kactors.api.objects import Object, field
 from kactors.apiserver.backend import Backend
 from kactors.apiserver.registry.write import KindHooks, Write
 from kactors.etcd.client import EtcdClient
+from kactors.interpreter import classes
 from kactors.runtime import Lock, current_time
 
 # Admin access to devices: for claims in namespaces that have the label for it.

@@ -11,7 +11,6 @@ upstream updates the quota's status in a separate write, before that of the obje
 
 from collections.abc import Container, Iterable, Mapping, Sequence
 
-from kactors import classes
 from kactors.api.codec import decode, encode
 from kactors.api.errors import ApiError, Forbidden
 from kactors.api.meta import name_of
@@ -32,6 +31,7 @@ from kactors.api.resource import Resource
 from kactors.apiserver.backend import Backend
 from kactors.apiserver.cache.watchers import Scope
 from kactors.apiserver.storage import Stored
+from kactors.interpreter import classes
 
 
 @classes.frozen(kw_only=True)

@@ -7,7 +7,6 @@ from collections.abc import Callable
 
 import attrs
 
-from kactors import classes
 from kactors.api.codec import Memo
 from kactors.api.errors import ApiError
 from kactors.api.objects import Object
@@ -15,6 +14,7 @@ from kactors.api.patch.apply.managers import MissingVersion
 from kactors.api.patch.apply.merge import find_fault
 from kactors.api.patch.apply.shapes import Shape, shape_of
 from kactors.api.resource import Conversion, Resource
+from kactors.interpreter import classes
 
 Converted = dict[tuple[bytes | None, str], Object]
 """Objects that webhooks have converted, by their bytes and the version."""

@@ -28,7 +28,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.codec import encode
 from kactors.api.errors import InternalError, Invalid
 from kactors.api.field_errors import FieldError, invalid, too_many
@@ -50,6 +49,7 @@ from kactors.apiserver.backend import Backend
 from kactors.apiserver.cache.watch_cache import AllocatedKeys
 from kactors.apiserver.registry.write import KindHooks, Write
 from kactors.apiserver.storage import ROOT, Claims
+from kactors.interpreter import classes
 
 ADDRESS_KEYS: Final = ROOT + b"ranges/serviceips/"
 OBJECT_KEYS: Final = ROOT + b"ipaddresses/"

@@ -5,7 +5,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import Conflict, NotFound
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
@@ -15,6 +14,7 @@ from kactors.apiserver.audit.event import Notes
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.registry.served_versions import Converted
 from kactors.apiserver.storage import NO_CLAIMS, Claims, key_of, prefix_of
+from kactors.interpreter import classes
 
 _REPEATED_OWNERS: Final = (
     ".metadata.ownerReferences contains duplicate entries{}; API server dedups owner references in "

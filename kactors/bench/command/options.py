@@ -9,7 +9,7 @@ from typing import IO, TYPE_CHECKING, Final
 import attrs
 
 from kactors.bench.errors import BenchError
-from kactors.safe_output import is_stdout
+from kactors.console.safe_output import is_stdout
 from kactors.search.display import Display
 
 if TYPE_CHECKING:

@@ -8,10 +8,10 @@ import attrs
 
 from kactors.bench.command.options import BenchOptions
 from kactors.bench.errors import BenchError
+from kactors.console.safe_output import is_baseline, write_baseline
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
 from kactors.runtime.statements import exception_fields
-from kactors.safe_output import is_baseline, write_baseline
 from kactors.search.user_code import users_line, with_callers
 
 

@@ -14,7 +14,7 @@ from kactors.bench.traces.results.comparing import EXECUTABLE_COST, Comparison, 
 from kactors.bench.traces.results.job_figures import OTHER_CAUSES
 from kactors.bench.traces.results.meter import PodRecord
 from kactors.bench.traces.results.summaries import PERCENTILES
-from kactors.plain_text import counted
+from kactors.console.plain_text import counted
 
 #: Tables show this many priorities, the highest ones; JSON and CSV have all.
 PRIORITIES_SHOWN: Final = 8

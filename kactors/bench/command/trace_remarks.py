@@ -20,7 +20,7 @@ from kactors.bench.traces.events import SECOND
 from kactors.bench.traces.results.comparing import COMPARED, Comparison, Result
 from kactors.bench.traces.results.job_classes import STARVING_FACTOR
 from kactors.bench.traces.results.ranking import Pair
-from kactors.plain_text import counted, listed
+from kactors.console.plain_text import counted, listed
 
 #: A replay that lasts this many times as long as its arrivals mostly shows a cluster that empties.
 _TAIL_FACTOR: Final = 20

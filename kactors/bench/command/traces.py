@@ -22,10 +22,10 @@ from kactors.bench.command.options import (
 from kactors.bench.command.session import Session
 from kactors.bench.errors import BenchError
 from kactors.bench.notices import assumption, named, omission, regression
+from kactors.console.safe_output import write_text
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
-from kactors.safe_output import write_text
-from kactors.signals import interrupts
+from kactors.system.signals import interrupts
 
 if TYPE_CHECKING:
     from kactors.api.objects import Object

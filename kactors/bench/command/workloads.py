@@ -16,10 +16,10 @@ from kactors.bench.command.options import NODES, PODS, UPSTREAM_FILTER, BenchOpt
 from kactors.bench.command.session import Session
 from kactors.bench.errors import BenchError, NoWorkload
 from kactors.bench.notices import named, regression
+from kactors.console.safe_output import write_text
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
-from kactors.safe_output import write_text
-from kactors.signals import interrupts
+from kactors.system.signals import interrupts
 
 if TYPE_CHECKING:
     from rich.table import Table

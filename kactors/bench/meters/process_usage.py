@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from kactors import platforms
+from kactors.system import platforms
 
 
 def is_running(pid: int) -> bool:

@@ -32,7 +32,7 @@ from kactors.cluster.live.desired_faults import until_end_of_input
 from kactors.cluster.live.machines.namespaces import enter
 from kactors.cluster.live.process import Apply, run_process
 from kactors.errors import KactorsError
-from kactors.preloading import preload
+from kactors.interpreter.preloading import preload
 from kactors.runtime import Event
 from kactors.runtime.sim.huge_pages import use_huge_pages
 

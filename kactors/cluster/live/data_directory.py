@@ -34,7 +34,7 @@ from kactors.cluster.live.settings import (
     free_endpoints,
 )
 from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS
-from kactors.safe_output import replace_file
+from kactors.console.safe_output import replace_file
 from kactors.transport.ca import CA_CERTIFICATE
 
 #: The host that the supervisor plays when it looks after the cluster.

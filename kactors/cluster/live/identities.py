@@ -19,8 +19,8 @@ from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.apiserver.authentication.user import admin_user
 from kactors.cluster.live.errors import DataDirectoryBroken
 from kactors.cluster.manifests import authentication_config_map
+from kactors.console.safe_output import replace_file
 from kactors.controllers.certificates.authority import SigningAuthority
-from kactors.safe_output import replace_file
 from kactors.transport.ca import CA_CERTIFICATE, CA_KEY, LOOPBACK, Authority, private_key_pem
 from kactors.transport.tls import load_certificate, load_key
 

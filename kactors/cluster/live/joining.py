@@ -33,8 +33,8 @@ from kactors.cluster.live.data_directory import DataDirectory
 from kactors.cluster.live.errors import DataDirectoryBroken, LiveClusterError
 from kactors.cluster.live.identities import https_context
 from kactors.cluster.live.settings import LiveSettings
+from kactors.console.safe_output import replace_file
 from kactors.errors import KactorsError
-from kactors.safe_output import replace_file
 from kactors.transport.ca import CA_CERTIFICATE, Authority, private_key_pem
 
 _FILE: Final = "join.token"

@@ -37,7 +37,7 @@ from kactors.cluster.live.settings import NODES_PROCESS, LiveSettings
 from kactors.cluster.live.transports import presence, transport_of
 from kactors.cluster.plan import Blueprint, HostPlan
 from kactors.faults.worlds import LiveTarget
-from kactors.garbage import collect_rarely
+from kactors.interpreter.garbage import collect_rarely
 from kactors.runtime import (
     ReceiveChannel,
     SendChannel,

@@ -11,7 +11,6 @@ from zlib import crc32
 
 import attrs
 
-from kactors import platforms
 from kactors.api.releases import DEFAULT_RELEASE
 from kactors.api.service_addresses import IPV4
 from kactors.cluster.addresses import master_ips, service_cidr
@@ -22,6 +21,7 @@ from kactors.cluster.live.errors import (
     LiveClusterError,
 )
 from kactors.cluster.topology import Topology
+from kactors.system import platforms
 
 DEFAULT_MASTERS: Final = 3
 DEFAULT_NODES: Final = 10

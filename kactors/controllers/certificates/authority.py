@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from kactors import classes
+from kactors.interpreter import classes
 
 BACKDATED: Final = timedelta(minutes=5)
 _SHORT_LIVED: Final = timedelta(hours=8)

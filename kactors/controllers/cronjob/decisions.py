@@ -11,7 +11,6 @@ from zoneinfo import ZoneInfo
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import (
     api_version_of,
     controller_ref,
@@ -29,6 +28,7 @@ from kactors.api.times import format_time, parse_time
 from kactors.client.events import NORMAL, WARNING
 from kactors.controllers.job.decisions import is_finished
 from kactors.controllers.pods import SECOND
+from kactors.interpreter import classes
 
 if TYPE_CHECKING:
     from kactors.api.cron_schedule import CronSchedule

@@ -7,7 +7,6 @@ updateDaemonSetStatus), update.go (rollingUpdate).
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import (
     annotations_of,
     creation_time_of,
@@ -22,6 +21,7 @@ from kactors.api.pods import is_terminal
 from kactors.controllers.fields import scaled_value
 from kactors.controllers.history import HASH_LABEL
 from kactors.controllers.pods import is_available, is_ready, node_of, phase_of
+from kactors.interpreter import classes
 
 # On which nodes a daemon belongs, and how its pods are tied to them.
 #

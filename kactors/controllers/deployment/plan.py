@@ -9,7 +9,6 @@ rolling.go, recreate.go.
 
 from collections.abc import Mapping, Sequence
 
-from kactors import classes
 from kactors.api.meta import (
     annotations_of,
     creation_time_of,
@@ -23,6 +22,7 @@ from kactors.api.pods import is_terminal
 from kactors.controllers.deployment import revisions, rolling, status
 from kactors.controllers.deployment.rolling import Limits, limits_of
 from kactors.controllers.object_controller import without_empty_counts
+from kactors.interpreter import classes
 
 
 @classes.frozen

@@ -8,7 +8,6 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import (
     annotations_of,
     controller_ref,
@@ -21,6 +20,7 @@ from kactors.api.objects import Object, deep_copy, field, replaced, without
 from kactors.api.schema.notation import in_notation_of
 from kactors.controllers.deployment.rolling import Limits, SetCount
 from kactors.controllers.history import compute_hash, same_template
+from kactors.interpreter import classes
 
 HASH_LABEL: Final = "pod-template-hash"
 REVISION: Final = "deployment.kubernetes.io/revision"

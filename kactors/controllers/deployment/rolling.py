@@ -12,9 +12,9 @@ from collections.abc import Iterable, Sequence
 
 import attrs
 
-from kactors import classes
 from kactors.api.objects import Object, field
 from kactors.controllers.fields import scaled_value
+from kactors.interpreter import classes
 
 
 @classes.frozen

@@ -18,7 +18,6 @@ reconcileByPortMapping, finalize).
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import (
     annotations_of,
     controller_ref,
@@ -43,6 +42,7 @@ from kactors.controllers.service_endpoints import (
     is_headless,
     uses_pod,
 )
+from kactors.interpreter import classes
 
 SERVICE_NAME: Final = "kubernetes.io/service-name"
 MANAGED_BY: Final = "endpointslice.kubernetes.io/managed-by"

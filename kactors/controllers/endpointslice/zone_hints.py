@@ -20,12 +20,12 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import annotations_of, is_true, labels_of, name_of
 from kactors.api.objects import Object, field
 from kactors.api.quantity import parse_quantity
 from kactors.controllers.endpointslice.slices import Changes, Group, families, of_family, plan
 from kactors.controllers.service_endpoints import Endpoint
+from kactors.interpreter import classes
 
 _ANNOTATIONS: Final = (
     "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode",

@@ -3,7 +3,6 @@
 from collections.abc import Iterable
 from typing import ClassVar, Final
 
-from kactors import classes
 from kactors.api.errors import ApiError, Conflict, NotFound
 from kactors.api.meta import is_being_deleted, namespace_of, owners_of, uid_of
 from kactors.api.objects import Object
@@ -33,6 +32,7 @@ from kactors.controllers.garbage_collector.graph import (
 )
 from kactors.controllers.kinds import DEFINITIONS, Kinds, defined
 from kactors.controllers.object_controller import ObjectController, parallelize
+from kactors.interpreter import classes
 from kactors.runtime.probes import declare, sometimes
 
 ORPHANED_AT_ONCE: Final = 20

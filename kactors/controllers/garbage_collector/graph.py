@@ -16,7 +16,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import (
     api_version_of,
     finalizers_of,
@@ -28,6 +27,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 
 FOREGROUND: Final = "foregroundDeletion"
 ORPHAN: Final = "orphan"

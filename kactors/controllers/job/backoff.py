@@ -6,7 +6,6 @@ Source: kubernetes pkg/controller/job/backoff_utils.go.
 from collections.abc import Iterable, Sequence, Set
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import annotations_of, get_condition, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import is_terminal
@@ -15,6 +14,7 @@ from kactors.controllers.job.indexes import completion_index
 from kactors.controllers.job.pod_failure_policy import match_pod_failure_policy
 from kactors.controllers.job.tracking import is_failed, is_tracked
 from kactors.controllers.pods import SECOND, phase_of
+from kactors.interpreter import classes
 
 FIRST: Final = 10.0
 LONGEST: Final = 600.0

@@ -8,7 +8,6 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.features import MINOR, enabled
 from kactors.api.meta import get_condition, is_being_deleted, uid_of
 from kactors.api.objects import Object, field
@@ -41,6 +40,7 @@ from kactors.controllers.job.tracking import (
     replaces_only_failed,
 )
 from kactors.controllers.pods import SECOND, is_active, is_ready, progress_of
+from kactors.interpreter import classes
 
 PODS_MAX: Final = 500
 """Maximum pods created or deleted in one sync."""

@@ -5,9 +5,9 @@ Source: kubernetes pkg/controller/job/pod_failure_policy.go.
 
 from collections.abc import Sequence
 
-from kactors import classes
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
+from kactors.interpreter import classes
 
 
 @classes.frozen

@@ -13,12 +13,12 @@ cleanUncountedPodsWithoutFinalizers; KEP-2307.
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import finalizers_of, is_being_deleted, uid_of
 from kactors.api.objects import Object, field
 from kactors.controllers.job.indexes import completion_index, parse_indexes
 from kactors.controllers.job.pod_failure_policy import match_pod_failure_policy
 from kactors.controllers.pods import phase_of
+from kactors.interpreter import classes
 
 TRACKING_FINALIZER: Final = "batch.kubernetes.io/job-tracking"
 

@@ -21,11 +21,11 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import get_condition, labels_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import NO_EXECUTE, NO_SCHEDULE
 from kactors.api.times import format_time
+from kactors.interpreter import classes
 
 _NEVER: Final = "Kubelet never posted node status."
 _WATCHED: Final = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")

@@ -6,7 +6,6 @@ from typing import ClassVar
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import ApiError, Conflict, MalformedSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
@@ -39,6 +38,7 @@ from kactors.controllers.podautoscaler.scaling_rules import (
     message_of,
 )
 from kactors.controllers.pods import SECOND
+from kactors.interpreter import classes
 
 HISTORY_SECONDS = 3600
 """The longest stabilization window."""

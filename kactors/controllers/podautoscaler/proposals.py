@@ -6,7 +6,6 @@ Source: kubernetes pkg/controller/podautoscaler/horizontal.go, computeReplicasFo
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.objects import Object
 from kactors.api.quantity import Format, Quantity, milli_value
@@ -23,6 +22,7 @@ from kactors.controllers.podautoscaler.replica_calculator import (
     usage_replicas,
     utilization_replicas,
 )
+from kactors.interpreter import classes
 
 _MILLI: Final = 1_000_000
 

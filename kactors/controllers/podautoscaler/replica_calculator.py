@@ -7,7 +7,6 @@ from collections.abc import Callable, Mapping, Sequence
 from math import ceil
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import get_condition, is_being_deleted, name_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import total_quantities
@@ -15,6 +14,7 @@ from kactors.api.quantity import milli_value
 from kactors.api.times import parse_time
 from kactors.controllers.errors import ControllerError
 from kactors.controllers.pods import SECOND, is_ready, phase_of, ready_changed
+from kactors.interpreter import classes
 
 INT32_MAX: Final = 2**31 - 1
 CPU_INITIALIZATION_SECONDS: Final = 300

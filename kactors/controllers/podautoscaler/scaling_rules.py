@@ -10,10 +10,10 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.objects import Object, field
 from kactors.controllers.podautoscaler.replica_calculator import INT32_MAX
 from kactors.controllers.pods import SECOND
+from kactors.interpreter import classes
 
 DOWNSCALE_SECONDS: Final = 300
 """``--horizontal-pod-autoscaler-downscale-stabilization``."""

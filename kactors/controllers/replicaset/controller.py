@@ -6,7 +6,6 @@ Source: kubernetes pkg/controller/replicaset/replica_set.go, replica_set_utils.g
 from collections.abc import Sequence
 from typing import ClassVar, Final
 
-from kactors import classes
 from kactors.api.errors import ApiError
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
@@ -37,6 +36,7 @@ from kactors.controllers.pods import (
     is_active,
     pods_to_delete,
 )
+from kactors.interpreter import classes
 
 
 class ReplicaSetController(ObjectController):

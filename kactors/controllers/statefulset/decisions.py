@@ -21,7 +21,6 @@ updateStatefulSetAfterInvariantEstablished.
 
 from collections.abc import Iterable, Sequence
 
-from kactors import classes
 from kactors.api.features import MINOR, enabled
 from kactors.api.meta import generation_of, is_being_deleted, name_of
 from kactors.api.objects import Object, field
@@ -30,6 +29,7 @@ from kactors.controllers.fields import scaled_value
 from kactors.controllers.history import is_made_of
 from kactors.controllers.pods import available_at, is_available, is_ready, phase_of
 from kactors.controllers.statefulset.identity import first_ordinal, ordinal_of
+from kactors.interpreter import classes
 
 
 @classes.frozen

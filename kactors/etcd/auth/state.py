@@ -8,7 +8,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.etcd.auth.errors import (
     InvalidAuthManagement,
     PermissionNotGranted,
@@ -38,6 +37,7 @@ from kactors.etcd.messages.auth import (
     UserGrantRole,
     UserRevokeRole,
 )
+from kactors.interpreter import classes
 from kactors.wire import message
 
 #: The user, and the role, that may do everything.

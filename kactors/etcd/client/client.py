@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Self, TypeVar
 
 import attrs
 
-from kactors import classes
 from kactors.actors.request import Request
 from kactors.actors.requester import Requester
 from kactors.etcd.client.session import Session
@@ -55,6 +54,7 @@ from kactors.etcd.messages import (
 )
 from kactors.etcd.messages.kv import Compare, CompareResult, CompareTarget, Operation
 from kactors.etcd.server.txn import is_read_only
+from kactors.interpreter import classes
 from kactors.runtime import current_time, sleep
 from kactors.transport.envelope import Address
 from kactors.wire.sharing import encode_shared

@@ -6,6 +6,7 @@ from pathlib import Path
 import trio  # noqa: TID251 - live only
 
 from kactors.actors.errors import RequestError
+from kactors.console.safe_output import PRIVATE, note_private, replace_file
 from kactors.etcd.client import EtcdClient
 from kactors.etcd.ctl.output import BadArgument, EndpointsSilent, Refused, Session
 from kactors.etcd.driver.driver import MemberStorage
@@ -16,7 +17,6 @@ from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.snapshot import load
 from kactors.etcd.server.startup import begin_cluster
 from kactors.runtime import sleep
-from kactors.safe_output import PRIVATE, note_private, replace_file
 from kactors.storage.live_disk import LiveDisk
 
 

@@ -8,7 +8,6 @@ import heapq
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from kactors import classes
 from kactors.etcd.driver.driver import Driver
 from kactors.etcd.errors import EtcdError
 from kactors.etcd.lease.lessor import Lease, Lessor
@@ -22,6 +21,7 @@ from kactors.etcd.messages.lease import (
     LeaseTimeToLiveResponse,
 )
 from kactors.etcd.server.store import Command
+from kactors.interpreter import classes
 from kactors.replication.wakeup import Wakeup
 from kactors.runtime import current_time_ns, sleep
 from kactors.runtime.clock import NANOSECONDS

@@ -10,10 +10,10 @@ from collections.abc import Iterator, Sequence
 
 import attrs
 
-from kactors import classes
 from kactors.etcd.errors import EtcdError, LeaseExists, LeaseNotFound, LeaseTtlTooLarge
 from kactors.etcd.messages.lease import Checkpoint
 from kactors.etcd.mvcc.kvstore import Change
+from kactors.interpreter import classes
 
 #: Seconds; more is refused, as by etcd.
 TTL_MAX = 9_000_000_000

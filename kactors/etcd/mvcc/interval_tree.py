@@ -9,7 +9,7 @@ Source: Cormen and others, Introduction to Algorithms, section 14.3, Interval tr
 from collections.abc import Iterator
 from typing import Generic, TypeAlias, TypeVar
 
-from kactors import classes
+from kactors.interpreter import classes
 
 V = TypeVar("V")
 

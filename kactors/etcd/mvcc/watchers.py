@@ -18,7 +18,6 @@ are replaced by a comparison of two revisions here.
 
 from collections.abc import Callable, Iterator, Sequence
 
-from kactors import classes
 from kactors.etcd.errors import Compacted, EmptyWatchRange
 from kactors.etcd.key_range import KeyRange
 from kactors.etcd.messages.kv import Header
@@ -26,6 +25,7 @@ from kactors.etcd.messages.watch import Event, Watch, WatchResponse
 from kactors.etcd.mvcc.event_buffer import Batch, EventBuffer, WatchSpec, batch_of, event_of
 from kactors.etcd.mvcc.kvstore import Change, Mvcc
 from kactors.etcd.mvcc.range_index import RangeIndex
+from kactors.interpreter import classes
 from kactors.wire.construct import maker
 
 #: A response holds about this many bytes of events, unless one revision has more.

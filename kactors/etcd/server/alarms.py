@@ -6,13 +6,13 @@ Source: ``server/etcdserver/api/v3alarm`` and ``apply/uber_apply.go`` of etcd.
 from collections.abc import Iterable
 from typing import Final
 
-from kactors import classes
 from kactors.etcd.errors import CorruptCluster, NoSpace
 from kactors.etcd.member_url import DEFAULT_QUOTA_BYTES
 from kactors.etcd.messages.kv import Compact, DeleteRange, Operation, Put, Txn
 from kactors.etcd.messages.lease import LeaseExpire, LeaseGrant, LeaseRevoke
 from kactors.etcd.messages.maintenance import ActiveAlarm, Alarm, AlarmAction, AlarmType
 from kactors.etcd.mvcc.kvstore import VERSION_OVERHEAD_BYTES
+from kactors.interpreter import classes
 
 #: Requests that are refused while members hold different data: they would spread the damage.
 _TOUCHING_DATA: Final = (Put, DeleteRange, Txn, Compact, LeaseGrant, LeaseRevoke, LeaseExpire)

@@ -5,7 +5,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.etcd.client_errors import BadMemberConfig
 from kactors.etcd.lease.keeper import ExpiryConfig
 from kactors.etcd.member_url import (
@@ -15,6 +14,7 @@ from kactors.etcd.member_url import (
     MemberUrl,
 )
 from kactors.etcd.messages.cluster import Member
+from kactors.interpreter import classes
 from kactors.storage.wal import SEGMENT_BYTES
 
 #: etcd's ``--max-request-bytes``.

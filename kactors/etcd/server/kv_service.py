@@ -4,7 +4,6 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from kactors import classes
 from kactors.actors.errors import AnswerTooLargeError, UnreadableError
 from kactors.actors.handlers import serves, serves_later, streams
 from kactors.actors.pending_reply import PendingReply
@@ -32,6 +31,7 @@ from kactors.etcd.mvcc.watch_stream import NO_WATCH_ID
 from kactors.etcd.server.member_base import MemberBase
 from kactors.etcd.server.txn import is_read_only, is_serializable
 from kactors.etcd.server.validation import validate
+from kactors.interpreter import classes
 from kactors.transport.envelope import Address
 from kactors.wire.errors import WireError
 from kactors.wire.sharing import decode_shared

@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Iterable
 from hashlib import blake2b
 
-from kactors import __version__, classes
+from kactors import __version__
 from kactors.actors.errors import RequestError
 from kactors.actors.handlers import serves, serves_later, streams
 from kactors.actors.pending_reply import PendingReply
@@ -43,6 +43,7 @@ from kactors.etcd.messages.maintenance import (
 from kactors.etcd.server.member_base import MemberBase
 from kactors.etcd.server.snapshot import dump
 from kactors.etcd.server.store import Command, Store
+from kactors.interpreter import classes
 from kactors.raft.errors import TransferRefused
 from kactors.runtime import checkpoint, current_time, sleep
 

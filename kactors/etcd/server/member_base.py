@@ -3,7 +3,6 @@
 from collections.abc import Callable, Sequence
 from typing import Any, ClassVar, Final, Protocol
 
-from kactors import classes
 from kactors.actors.actor import Actor
 from kactors.actors.mailbox import MailboxPolicy
 from kactors.actors.pending_reply import PendingReply
@@ -22,6 +21,7 @@ from kactors.etcd.server.store import Command, Store
 from kactors.etcd.server.upkeep import Upkeep
 from kactors.etcd.server.validation import TxnsReply
 from kactors.etcd.server.watch_server import WatchServer
+from kactors.interpreter import classes
 from kactors.raft.status import Status as RaftStatus
 from kactors.raft.status import status_of
 from kactors.replication.applier import Proposer

@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterator
 from operator import attrgetter, eq, gt, lt, ne
 from typing import Any, Final, Protocol
 
-from kactors import classes
 from kactors.etcd.errors import KeyNotFound, LeaseNotFound
 from kactors.etcd.key_range import KeyRange
 from kactors.etcd.messages.kv import (
@@ -32,6 +31,7 @@ from kactors.etcd.messages.kv import (
 )
 from kactors.etcd.mvcc.kvstore import Change, Mvcc
 from kactors.etcd.mvcc.range_index import read_range
+from kactors.interpreter import classes
 from kactors.wire import maker
 
 _make_put_response: Final = maker(PutResponse)

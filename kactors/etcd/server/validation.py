@@ -10,7 +10,6 @@ from typing import Any
 
 import attrs
 
-from kactors import classes
 from kactors.actors.pending_reply import PendingReply
 from kactors.etcd.errors import (
     DuplicateKey,
@@ -32,6 +31,7 @@ from kactors.etcd.messages.kv import (
     TxnsResponse,
 )
 from kactors.etcd.server.applier import EntryResult
+from kactors.interpreter import classes
 
 #: Maximum operations in each branch of a transaction, and maximum comparisons.
 DEFAULT_TXN_OPS_MAX = 128

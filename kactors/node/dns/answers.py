@@ -13,11 +13,11 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import key_of, name_of, namespace_of
 from kactors.api.names import is_ip
 from kactors.api.objects import Object
 from kactors.api.service_addresses import IPV4, IPV6, addresses_of, canonical_ip
+from kactors.interpreter import classes
 from kactors.node.dns.records import (
     SCHEMA_VERSION,
     Record,

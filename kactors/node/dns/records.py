@@ -9,9 +9,9 @@ from typing import Final, Protocol, runtime_checkable
 
 import attrs
 
-from kactors import classes
 from kactors.actors.request import Request
 from kactors.api.service_addresses import IPV6, family_of
+from kactors.interpreter import classes
 from kactors.wire import message
 
 SCHEMA_VERSION: Final = "1.1.0"

@@ -5,10 +5,10 @@ Source: kubernetes pkg/kubelet/network/dns/dns.go; resolv.conf(5).
 
 from typing import Final
 
-from kactors import classes
 from kactors.actors.errors import RequestError
 from kactors.actors.requester import Requester
 from kactors.api.names import is_ip
+from kactors.interpreter import classes
 from kactors.node.dns.records import DnsAnswer, DnsQuery, address_type
 from kactors.node.errors import ConnectionFailed, ConnectionRefused, LookupFailed, NoSuchName
 from kactors.node.proxy.dataplane import Attempt, Connection, DataPlane

@@ -6,7 +6,6 @@ It writes the address of its own Service into the status of its Ingresses.
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kactors import classes
 from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api.errors import ApiError
@@ -18,6 +17,7 @@ from kactors.client.config import ClientConfig
 from kactors.client.errors import ClientError
 from kactors.client.informer import SharedInformerFactory
 from kactors.client.rest import Client
+from kactors.interpreter import classes
 from kactors.node.dns.server import MountedToken
 from kactors.node.errors import ConnectionRefused, ConnectionTimedOut
 from kactors.node.network import Program, ProgramContext

@@ -22,9 +22,9 @@ kuberuntime_container.go (computeInitContainerActions).
 
 from collections.abc import Container, Mapping, Sequence
 
-from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.pods import restart_policy, should_restart
+from kactors.interpreter import classes
 from kactors.node.pods.containers import PodRuntime, init_container_failed, is_sidecar, restarts_all
 from kactors.node.pods.probes import ProbeResult, ProbeResults, is_started
 from kactors.node.runtime.cri import ContainerStatus, ProbeKind

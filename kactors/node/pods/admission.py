@@ -9,11 +9,11 @@ Source: kubernetes pkg/kubelet/lifecycle/predicate.go.
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import annotations_of, labels_of, name_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import NO_EXECUTE, RequiredNodeAffinity, find_untolerated
 from kactors.api.pods import amount_of, host_ports, is_native, ports_conflict
+from kactors.interpreter import classes
 from kactors.node.pods.containers import every_container, pod_requests
 from kactors.node.runtime.cri import ALL_FEATURES, RuntimeFeatures
 

@@ -8,9 +8,9 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 from kactors.runtime import Random
 
 FIRST_SECONDS: Final = 10.0

@@ -9,11 +9,11 @@ Source: kubernetes pkg/kubelet/kubelet_pods.go (convertToAPIContainerStatuses).
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import is_being_deleted
 from kactors.api.objects import Object
 from kactors.api.pods import RESTART_ALL, matching_action, restart_policy, should_restart
 from kactors.api.times import format_time
+from kactors.interpreter import classes
 from kactors.node.pods.containers import PodRuntime, every_container
 from kactors.node.pods.mounts import mount_statuses
 from kactors.node.pods.probes import ProbeResult, ProbeResults, is_started

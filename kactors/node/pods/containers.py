@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import name_of, uid_of
 from kactors.api.objects import Object
 from kactors.api.pods import (
@@ -15,6 +14,7 @@ from kactors.api.pods import (
     total_requests,
 )
 from kactors.api.times import parse_time
+from kactors.interpreter import classes
 from kactors.node.runtime.cri import (
     ALL_FEATURES,
     ContainerState,

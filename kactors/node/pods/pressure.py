@@ -7,7 +7,6 @@ evictionMessage), defaults_linux.go, eviction_manager.go (Admit).
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import NO_SCHEDULE, tolerates
@@ -21,6 +20,7 @@ from kactors.api.pods import (
 )
 from kactors.api.qos import qos_class
 from kactors.api.quantity import Format, Quantity, value
+from kactors.interpreter import classes
 from kactors.node.pods.admission import Rejection
 from kactors.node.pods.containers import is_sidecar, pod_requests
 from kactors.node.pods.status import PodFailure

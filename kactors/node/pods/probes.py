@@ -12,8 +12,8 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 from kactors.node.pods.environment import expand
 from kactors.node.runtime.cri import ProbeKind
 

@@ -10,11 +10,11 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import generation_of, get_condition
 from kactors.api.objects import Object
 from kactors.api.pods import all_containers, amount_of, has_pod_resources, total_requests
 from kactors.api.qos import qos_class
+from kactors.interpreter import classes
 
 #: Stands for the pod as a whole among the names of its containers.
 POD: Final = ""

@@ -7,13 +7,13 @@ pkg/kubelet/status/status_manager.go (mergePodStatus, TerminatePod).
 from collections.abc import Mapping, Sequence
 from operator import itemgetter
 
-from kactors import classes
 from kactors.api.features import MINOR
 from kactors.api.meta import generation_of, get_condition
 from kactors.api.objects import Object
 from kactors.api.pods import should_restart
 from kactors.api.qos import qos_class
 from kactors.api.times import format_time
+from kactors.interpreter import classes
 from kactors.node.pods.admission import Rejection
 from kactors.node.pods.conditions import (
     ALL_RESTARTING,

@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterator, Mapping
 from types import MappingProxyType
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
 from kactors.api.quantity import milli_value, value
+from kactors.interpreter import classes
 from kactors.node.errors import VolumeNotReady
 from kactors.node.pods.containers import every_container
 

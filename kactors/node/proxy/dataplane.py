@@ -10,11 +10,11 @@ from collections.abc import Mapping
 from ipaddress import ip_network
 from typing import Any, Final, Protocol, TypeVar, runtime_checkable
 
-from kactors import classes
 from kactors.actors.errors import RequestError, ResetError
 from kactors.actors.request import Request
 from kactors.actors.requester import Requester
 from kactors.api.service_addresses import canonical_ip, family_of, number_of
+from kactors.interpreter import classes
 from kactors.node.errors import ConnectionRefused, ConnectionTimedOut
 from kactors.node.machine import Life
 from kactors.node.proxy.endpoint import Endpoint

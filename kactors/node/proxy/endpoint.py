@@ -9,10 +9,10 @@ from functools import lru_cache
 from operator import is_
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import labels_of, namespace_of
 from kactors.api.objects import Object
 from kactors.api.service_addresses import canonical_ip
+from kactors.interpreter import classes
 
 SERVICE_NAME_LABEL: Final = "kubernetes.io/service-name"
 

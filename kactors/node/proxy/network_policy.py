@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterable, Mapping
 from ipaddress import ip_address, ip_network
 from typing import Any, Final
 
-from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import is_being_deleted, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
@@ -19,6 +18,7 @@ from kactors.api.pods import is_terminal
 from kactors.client.config import ClientConfig
 from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformer, SharedInformerFactory
 from kactors.client.rest import Client
+from kactors.interpreter import classes
 from kactors.node.prober import StartSoon
 from kactors.runtime import move_on_after
 

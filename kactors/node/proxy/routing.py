@@ -9,8 +9,8 @@ from ipaddress import ip_address, ip_network
 
 import attrs
 
-from kactors import classes
 from kactors.api.service_addresses import family_of
+from kactors.interpreter import classes
 from kactors.node.proxy.endpoint import Endpoint
 from kactors.node.proxy.table import ANY_ADDRESS, ServiceTable
 from kactors.runtime import Random

@@ -10,10 +10,10 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import key_of, uid_of
 from kactors.api.objects import Object
 from kactors.api.service_addresses import IPV4, IPV6, canonical_ip, family_of
+from kactors.interpreter import classes
 from kactors.node.proxy.endpoint import Endpoint, endpoints_of
 
 # Services as a proxy sees them: one `ServicePort` for each of their ports.

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 from kactors.node.errors import ConnectionRefused
 from kactors.node.pods.containers import every_container
 from kactors.node.runtime.behaviour import text_of

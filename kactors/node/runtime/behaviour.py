@@ -12,14 +12,14 @@ from functools import lru_cache
 from math import inf, isfinite
 from typing import Final
 
-from kactors import classes
 from kactors.api.behaviour_annotations import POD_KEYS, POD_TEXTS, PREFIX, unknown_pod_key
 from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object
 from kactors.api.quantity import value
+from kactors.console.search_options import parse_duration
+from kactors.interpreter import classes
 from kactors.node.errors import MalformedBehaviour
 from kactors.runtime import Random
-from kactors.search_options import parse_duration
 
 __all__ = [
     "KEYS",

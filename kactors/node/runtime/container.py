@@ -5,9 +5,9 @@ from math import inf
 
 import attrs
 
-from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.pods import all_containers
+from kactors.interpreter import classes
 from kactors.node.runtime.addresses import declares, describe_failure, port_of_probe, probed_port
 from kactors.node.runtime.behaviour import Fate
 from kactors.node.runtime.cri import (

@@ -5,7 +5,7 @@ from posixpath import normpath
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.node.runtime.cri import VolumeDir
 
 

@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from math import inf
 from typing import Final
 
-from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.times import format_time
+from kactors.console.plain_text import parse_seconds
+from kactors.interpreter import classes
 from kactors.node.runtime.behaviour import text_of
-from kactors.plain_text import parse_seconds
 from kactors.runtime.clock import NANOSECONDS
 
 #: Older prints are gone, as they are when a kubelet has rotated the file.

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object
 from kactors.api.pods import all_containers
+from kactors.interpreter import classes
 from kactors.node.dns.pod_files import dns_config, hostname_of, hosts_file, resolv_conf
 from kactors.node.errors import ConnectionRefused
 from kactors.node.runtime.cri import SandboxStatus

@@ -14,9 +14,9 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, ClassVar, Final, Protocol
 
-from kactors import classes
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
+from kactors.interpreter import classes
 from kactors.node.dns.pod_files import check_hostname, hostname_of
 from kactors.node.errors import NoSuchContainer
 from kactors.node.pods.security import check_user

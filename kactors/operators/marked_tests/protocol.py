@@ -11,6 +11,7 @@ import pytest
 from _pytest.runner import runtestprotocol
 from _pytest.skipping import evaluate_skip_marks
 
+from kactors.console.plain_text import counted
 from kactors.errors import KactorsError
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.operators.marked_tests.examples import has_examples
@@ -23,13 +24,12 @@ from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.schedule import Aim, Replay
 from kactors.operators.scripted.seed_search import SearchResult, SeedSearch
 from kactors.operators.scripted.source import PytestSource
-from kactors.plain_text import counted
 from kactors.pytest_plugin.caller import caller_of
 from kactors.pytest_plugin.progress import Progress, say_first
 from kactors.pytest_plugin.verdicts import mark_reports
 from kactors.search.replay_file import source_text
 from kactors.search.runner import Runner
-from kactors.signals import no_lost_ctrl_c
+from kactors.system.signals import no_lost_ctrl_c
 from kactors.testing.sweeps.caller import replay_evidence
 
 _SEEDS: Final = 20

@@ -14,6 +14,7 @@ from _pytest.runner import runtestprotocol
 
 from kactors.evidence.notice import Notice, without_details
 from kactors.evidence.verdict import Coverage
+from kactors.interpreter.preloading import installed_modules
 from kactors.operators.marked_tests.examples import fork_examples, has_examples
 from kactors.operators.scripted.cluster import Cluster, ProgramFails, Violated
 from kactors.operators.scripted.injected_faults import FaultWithoutEffect
@@ -21,7 +22,6 @@ from kactors.operators.scripted.options import Options, options_of
 from kactors.operators.scripted.records import Facts, Run
 from kactors.operators.scripted.report import html
 from kactors.operators.scripted.schedule import Aim, Replay, aim_at
-from kactors.preloading import installed_modules
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.timeline import fault_spans
 from kactors.testing.sweeps.caller import Caller

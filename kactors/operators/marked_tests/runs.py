@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import pytest
 
-from kactors import platforms
+from kactors.system import platforms
 
 #: The parent's captures, which its copies neither use nor close.
 _ABANDONED: Final[list[Any]] = []

@@ -24,8 +24,8 @@ from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
 from kactors.faults.injector import Injector
 from kactors.faults.plan import FaultPlan
-from kactors.operators.failed_calls import FailedCalls
-from kactors.operators.manifests import read_manifests
+from kactors.operators.inputs.manifests import read_manifests
+from kactors.operators.runs.failed_calls import FailedCalls
 from kactors.operators.scripted.options import CONTROLLER, Options
 from kactors.operators.scripted.run_faults import RunFaults
 from kactors.operators.scripted.schedule import Aim, Replay

@@ -23,18 +23,18 @@ from urllib.request import Request, urlopen
 
 import attrs
 
-from kactors import platforms
 from kactors.api.meta import is_true, labels_of
 from kactors.api.objects import Object
 from kactors.api.redaction import Redactor
 from kactors.cluster.topology import Topology
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice
-from kactors.operators.manifests import read_manifests
+from kactors.operators.inputs.manifests import read_manifests
 from kactors.operators.scripted.cluster import NotSettled, words_in
 from kactors.operators.scripted.options import CONTROLLER, Options
 from kactors.runtime.random import stream
-from kactors.signals import uninterrupted
+from kactors.system import platforms
+from kactors.system.signals import uninterrupted
 
 _START_S: Final = 60.0
 _STOP_S: Final = 20.0

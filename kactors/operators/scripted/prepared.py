@@ -4,7 +4,7 @@ from typing import Final
 
 from kactors.cluster.http_front import serve_http
 from kactors.errors import KactorsError
-from kactors.garbage import restored_thresholds
+from kactors.interpreter.garbage import restored_thresholds
 from kactors.operators.scripted.options import Options
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario

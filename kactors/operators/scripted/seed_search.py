@@ -17,9 +17,9 @@ import attrs
 from kactors.errors import KactorsError
 from kactors.evidence.verdict import Coverage, Evidence, fault_took_effect
 from kactors.forks.forked_process import Copy, Death, in_copy
+from kactors.interpreter.preloading import import_all
 from kactors.operators.scripted.records import Run
 from kactors.operators.scripted.schedule import Aim, Replay
-from kactors.preloading import import_all
 from kactors.search import Subject, items_of, shrink_schedule
 from kactors.search.overruns import in_time
 from kactors.search.runner import Job, Runner

@@ -20,9 +20,9 @@ from kactors.api.meta import annotations_of
 from kactors.api.objects import Object, field
 from kactors.client.controller import Controller
 from kactors.cluster.components import CONTROLLER_MANAGER, SCHEDULER
+from kactors.console.plain_text import file_and_line
 from kactors.node.node_agent import LEASE_NAMESPACE
-from kactors.operators.observation import is_lock, lease_seconds
-from kactors.plain_text import file_and_line
+from kactors.operators.runs.observation import is_lock, lease_seconds
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, calling, is_users_module
 from kactors.scenario.oracles.informers import Informers

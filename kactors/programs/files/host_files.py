@@ -31,7 +31,6 @@ from functools import cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kactors.evidence.notice import Notice
-from kactors.platforms import KERNEL_FOLDERS
 from kactors.programs.files.handover import Change, Executables, Handover
 from kactors.programs.files.open_files import (
     create_socket_file,
@@ -44,6 +43,7 @@ from kactors.programs.files.open_files import (
 from kactors.storage.medium import Content
 from kactors.storage.mirror import Mirror
 from kactors.storage.sim_disk import SimDisk
+from kactors.system.platforms import KERNEL_FOLDERS
 
 if TYPE_CHECKING:
     from kactors.programs.placement import Attempt

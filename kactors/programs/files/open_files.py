@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakSet
 
-from kactors import platforms
 from kactors.programs.current import current
+from kactors.system import platforms
 
 if TYPE_CHECKING:
     from kactors.programs.files.host_files import HostFiles

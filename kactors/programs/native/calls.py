@@ -6,8 +6,8 @@ from pathlib import Path
 from struct import Struct
 from typing import Final
 
-from kactors import platforms
 from kactors.evidence.compare import TEXT
+from kactors.system import platforms
 
 #: Where distributions keep the numbers of system calls. Before Linux 6.11, arm64 had no table of
 #: its own.

@@ -11,9 +11,9 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from kactors import platforms
 from kactors.programs.errors import ProgramError
 from kactors.programs.native import build
+from kactors.system import platforms
 
 _FLAGS_VARIABLE: Final = "KACTORS_TRACER_FLAGS"
 _PACKAGE: Final = Path(__file__).parent

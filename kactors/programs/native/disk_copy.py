@@ -13,8 +13,8 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import Final, NamedTuple
 
-from kactors import platforms
 from kactors.programs.native.keeper import as_root
+from kactors.system import platforms
 
 _LONG_AGO: Final = 1_700_000_000  # as in files.h
 _OVERLAY: Final = "user.overlay."

@@ -14,11 +14,11 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from kactors import platforms
 from kactors.programs.command import split_env
 from kactors.programs.errors import ProgramError
 from kactors.programs.native.elf import architecture_of, loader_paths
 from kactors.programs.native.machine_disk import HOME, OWN_FOLDERS, SYSTEM
+from kactors.system import platforms
 
 SEARCH_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _PARTS: Final = ("bin", "lib", "lib64", "libexec", "share")

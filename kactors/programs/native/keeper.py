@@ -19,7 +19,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from kactors import platforms
 from kactors.programs.errors import ProgramError
 from kactors.programs.native.compiler import NativeUnavailable, tracer
 from kactors.programs.native.kernel_files import write_kernel_files
@@ -30,6 +29,7 @@ from kactors.programs.native.requirements import (
     check_ptrace_scope,
     check_system_calls,
 )
+from kactors.system import platforms
 
 _CLONE_NEWUSER: Final = 0x1000_0000
 _JOIN_TRIES: Final = 100

@@ -12,10 +12,10 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors import platforms
 from kactors.programs.native.disk import HostFolder, Sandbox
 from kactors.programs.native.mounts import Mount
 from kactors.programs.network.name_server import NAMESERVER
+from kactors.system import platforms
 
 if TYPE_CHECKING:
     from kactors.programs.native.disk_copy import DiskCopy

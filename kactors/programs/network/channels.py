@@ -18,10 +18,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary, WeakSet
 
-from kactors.platforms import IS_LINUX, epoll_interests
 from kactors.programs.current import outside_of_programs
 from kactors.programs.files.open_files import open_descriptors
 from kactors.programs.network.sockets import Descriptor
+from kactors.system.platforms import IS_LINUX, epoll_interests
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process

@@ -13,8 +13,8 @@ from contextlib import closing
 from functools import lru_cache
 from typing import Any, Final
 
-from kactors.platforms import IS_LINUX
 from kactors.programs.network.connection import CONNECT_RETRIES, Timeouts
+from kactors.system.platforms import IS_LINUX
 
 _LEVELS: Final = {
     "SO": socket.SOL_SOCKET,

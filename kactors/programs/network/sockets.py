@@ -23,13 +23,13 @@ from weakref import ref
 
 from greenlet import GreenletExit
 
-from kactors import platforms
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated, ProgramError, or_as_executable
 from kactors.programs.network.options import Options, name_of
 from kactors.programs.network.resolver import internal_address, socket_address
 from kactors.programs.network.socket_rules import Address, Claim, SocketRules, system_error
+from kactors.system import platforms
 from kactors.transport.streams.sim.endpoint import Backlog
 from kactors.transport.streams.sim.ports import ANY_V4, ANY_V6, Binding, is_loopback
 

@@ -27,7 +27,6 @@ from itertools import count
 from typing import Any, Final, Self
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
-from kactors import platforms
 from kactors.programs.files.open_files import create_socket_file
 from kactors.programs.network.channels import note_channel
 from kactors.programs.network.options import name_of
@@ -42,6 +41,7 @@ from kactors.programs.network.sockets import (
 )
 from kactors.programs.patches import file_names
 from kactors.programs.patches.file_calls import Call
+from kactors.system import platforms
 
 _Real: Final[Any] = _socket.socket
 _poll: Final = (select.poll,)  # in a tuple, where the patches do not find it

@@ -18,7 +18,6 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.evidence.notice import Notice
-from kactors.platforms import IS_LINUX
 from kactors.programs.patches.caches import note_callers
 from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.in_place import (
@@ -32,6 +31,7 @@ from kactors.programs.patches.replacing import Replacement, for_all_code, replac
 from kactors.programs.plain_code import PlainCode
 from kactors.programs.processes.clock import latest_ns, read_ns
 from kactors.runtime.clock import NANOSECONDS
+from kactors.system.platforms import IS_LINUX
 
 if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread

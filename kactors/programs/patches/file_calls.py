@@ -12,11 +12,11 @@ from typing import Any, Final, NamedTuple
 
 from greenlet import GreenletExit
 
-from kactors.platforms import KERNEL_FOLDERS, is_of_process
 from kactors.programs.current import current
 from kactors.programs.files.host_files import HostFiles, named, os_error
 from kactors.programs.files.open_files import OpenFiles, on_machine
 from kactors.programs.patches.in_place import copy_of
+from kactors.system.platforms import KERNEL_FOLDERS, is_of_process
 
 _first_directory: Final = copy_of(os.getcwd)
 _REMOVING: Final = frozenset({"unlink", "remove", "rename", "replace"})

@@ -15,7 +15,7 @@ from functools import cache
 from itertools import count, takewhile
 from typing import Final, NamedTuple
 
-from kactors import platforms
+from kactors.system import platforms
 
 _CODE_BYTES: Final = 0x10000  # the largest size of a page
 _GATE_CODE: Final = {

@@ -9,7 +9,7 @@ from functools import partial, wraps
 from types import FunctionType, ModuleType
 from typing import Any, Final
 
-from kactors.preloading import preload
+from kactors.interpreter.preloading import preload
 from kactors.programs.current import current
 from kactors.programs.dispatchers import dispatcher
 from kactors.programs.patches.in_place import IS_LAYOUT_KNOWN, can_change, change, copy_of

@@ -11,9 +11,9 @@ from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakSet
 
-from kactors.platforms import IS_LINUX
 from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.programs.patches.replacing import for_programs, replace
+from kactors.system.platforms import IS_LINUX
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process

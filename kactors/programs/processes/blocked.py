@@ -13,13 +13,13 @@ from collections.abc import Callable, Mapping
 from types import FrameType
 from typing import Any, Final
 
-from kactors import platforms
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.plain_code import DEBUGGERS
 from kactors.programs.processes.real_locks import acquire_real
 from kactors.runtime.frames import calling, place
+from kactors.system import platforms
 
 _LOOK_SECONDS: Final = 0.25
 _LOOKS: Final = 20

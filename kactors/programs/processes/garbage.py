@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Final
 
-from kactors.garbage import paused_collector
+from kactors.interpreter.garbage import paused_collector
 from kactors.runtime import sleep
 
 COLLECT_SECONDS: Final = 60.0

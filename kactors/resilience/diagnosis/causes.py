@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from kactors.api.objects import Object, field
+from kactors.console.plain_text import listed
 from kactors.controllers.deployment.rolling import limits_of
 from kactors.controllers.disruption import rule_of
 from kactors.controllers.fields import scaled_value
-from kactors.plain_text import listed
 from kactors.resilience.diagnosis.limits import Limits
 from kactors.resilience.diagnosis.near_misses import (
     budget_miss,

@@ -10,7 +10,7 @@ from typing import Final
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.resilience.diagnosis.references import is_own_name
 from kactors.resilience.inputs.network_policies import blocker_of, blocker_of_dns
 from kactors.resilience.inputs.release import Release, ServicePort, Workload, template_of

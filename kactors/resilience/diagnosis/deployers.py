@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.patches import Change, patch_of
 from kactors.resilience.terms import Fix

@@ -6,7 +6,7 @@ from typing import Final
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.volume_binding import default_storage_class
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.resilience.diagnosis.deployers import (
     annotated,
     command_of,

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 import attrs
 
-from kactors.plain_text import parse_seconds
+from kactors.console.plain_text import parse_seconds
 from kactors.resilience.inputs.lifecycle import ROLLOUT, UPGRADE
 from kactors.resilience.inputs.release import Identity, Release, ServicePort, Workload, identity_of
 from kactors.resilience.runs.events import ALL_EVENTS, CHANGES

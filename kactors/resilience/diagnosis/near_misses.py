@@ -6,7 +6,7 @@ from typing import Final
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, deep_copy, field
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.resilience.inputs.release import Release, Workload, usual_key
 from kactors.scenario.manifest_files import leaves_of
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, deep_copy
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.resilience.inputs.application import account_of, accounts_in, roles_of
 from kactors.resilience.inputs.backends import INGRESS_PATHS, Backend, port_in
 from kactors.resilience.inputs.custom_resources import ANY, Product, title_of

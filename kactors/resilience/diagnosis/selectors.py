@@ -15,7 +15,7 @@ import attrs
 
 from kactors.api.meta import labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.resilience.inputs.custom_resources import ANY, Product, derives_from, title_of
 from kactors.resilience.inputs.program_settings import has_name, repository_of
 from kactors.resilience.inputs.release import OF_ONE_POD, Release, ServicePort, Workload

@@ -8,8 +8,8 @@ import attrs
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, deep_copy, field
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.diagnosis.selectors import excuse_for, wrong_selector
 from kactors.resilience.inputs.application import is_exposed
 from kactors.resilience.inputs.program_settings import is_auxiliary, repository_of

@@ -10,7 +10,7 @@ from typing import Final
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.resilience.diagnosis.deployers import keep_annotation
 from kactors.resilience.inputs.application import roles_of
 from kactors.resilience.inputs.custom_resources import ANY, title_of

@@ -5,7 +5,7 @@ from typing import Final
 
 from kactors.api.meta import labels_of, name_of
 from kactors.api.objects import Object, deep_copy, field, put
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.resilience.diagnosis.deployers import command_of, rerun_job
 from kactors.resilience.diagnosis.upgrade_losses import losses_between, why_recreated
 from kactors.resilience.inputs.application import why_not_application

@@ -10,8 +10,8 @@ import attrs
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field, put
 from kactors.api.registry import REGISTRY
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.inputs import rollouts
 from kactors.resilience.inputs.resource_table import (
     Entry,

@@ -29,8 +29,8 @@ from kactors.api.releases import (
 )
 from kactors.api.resource import Resource
 from kactors.api.schema.conform import conform
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.inputs.custom_resources import CustomResources, is_custom, title_of
 from kactors.resilience.inputs.release import (
     Identity,

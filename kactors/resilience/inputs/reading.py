@@ -6,8 +6,8 @@ from typing import Final, NamedTuple
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.inputs.release import CONTROLLERS
 from kactors.resilience.inputs.rollouts import is_rollout
 from kactors.resilience.terms import as_field

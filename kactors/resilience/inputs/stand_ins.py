@@ -7,7 +7,7 @@ from kactors.api.meta import annotations_of, name_of, namespace_of
 from kactors.api.names import is_dns1123_subdomain
 from kactors.api.objects import Object, field
 from kactors.api.pod_counts import initial_pods
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.resilience.inputs.custom_resources import CustomResources, title_of
 from kactors.resilience.inputs.release import Identity, identity_of, template_of
 from kactors.resilience.inputs.resource_table import matches

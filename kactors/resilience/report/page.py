@@ -5,7 +5,7 @@ from html import escape
 from itertools import groupby
 from typing import Final
 
-from kactors.html_page import html_page
+from kactors.console.html_page import html_page
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.report import wording
 from kactors.resilience.report.result import Result

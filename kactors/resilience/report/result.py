@@ -11,10 +11,10 @@ import attrs
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.api.redaction import Redactor, redacted
+from kactors.console.plain_text import listed
 from kactors.evidence.acceptance import Acceptance, Rule
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
-from kactors.plain_text import listed
 from kactors.resilience.accept_rules import accepts_cause, is_unused_id
 from kactors.resilience.diagnosis.changes.change import NewAssumption
 from kactors.resilience.diagnosis.changes.comparison import new_assumptions

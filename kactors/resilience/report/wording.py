@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from functools import reduce
 from typing import Final
 
-from kactors.plain_text import counted, listed
+from kactors.console.plain_text import counted, listed
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.fixes.chart_values import joined
 from kactors.resilience.patches import as_yaml

@@ -10,10 +10,10 @@ from typing import Any, NamedTuple
 import attrs
 
 from kactors.api.objects import Object
+from kactors.console.plain_text import counted, listed
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
-from kactors.plain_text import counted, listed
 from kactors.resilience.report import sarif, text
 from kactors.resilience.report.result import Result
 from kactors.scenario.manifest_files import Origin

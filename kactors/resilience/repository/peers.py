@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from kactors.api.redaction import Redactor
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
+from kactors.console.plain_text import listed
 from kactors.errors import KactorsError
-from kactors.plain_text import listed
 from kactors.resilience.diagnosis.changes.neighbours import Neighbourhood, offered_objects
 from kactors.resilience.inputs.intake import take_in
 from kactors.resilience.inputs.program_settings import has_name

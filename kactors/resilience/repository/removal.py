@@ -6,8 +6,8 @@ from typing import Final
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
+from kactors.console.plain_text import listed
 from kactors.errors import KactorsError
-from kactors.plain_text import listed
 from kactors.resilience.repository.application import Application
 from kactors.resilience.repository.renderings import Renderings
 

@@ -13,10 +13,10 @@ from typing import Final
 import attrs
 
 from kactors.api.manifest_folders import is_hidden
+from kactors.console.safe_output import say
 from kactors.errors import KactorsError
 from kactors.resilience.inputs.gitops.repository import Repository
 from kactors.resilience.repository.input_files import dependencies_in
-from kactors.safe_output import say
 from kactors.scenario.errors import InvalidScenario
 
 #: With these, Git starts no hook and no daemon, and writes the whole tree and nothing else.

@@ -6,11 +6,11 @@ from html import escape
 from textwrap import indent, shorten
 from typing import Any, Final, Literal
 
-from kactors.plain_text import counted
+from kactors.console.plain_text import counted
+from kactors.console.safe_output import write_baseline, write_text
 from kactors.resilience.report import sarif as code_scanning
 from kactors.resilience.report.text import escaped, folded
 from kactors.resilience.repository.outcome import Entry, Outcome, Status
-from kactors.safe_output import write_baseline, write_text
 from kactors.search.junit import Case, junit_xml
 
 #: A comment on GitHub may have 65,536 characters, and the summary of a step more.

@@ -11,11 +11,11 @@ import attrs
 
 from kactors.api.dumps.dump import read_dump
 from kactors.api.meta import name_of
+from kactors.console.plain_text import listed
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import Acceptance, WarningText
 from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Progress
-from kactors.plain_text import listed
 from kactors.resilience.check import Check, NoWorkloads
 from kactors.resilience.command import (
     BadOptions,

@@ -10,9 +10,9 @@ import attrs
 
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
+from kactors.console.plain_text import listed
 from kactors.controllers.pods import node_of
 from kactors.node.runtime.addresses import port_of_probe
-from kactors.plain_text import listed
 from kactors.resilience.inputs.release import Release, ServicePort, Workload
 from kactors.resilience.patches import patch_of
 from kactors.resilience.terms import Cause, Diagnosis, Fix, Severity

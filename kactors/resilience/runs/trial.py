@@ -10,6 +10,7 @@ import attrs
 from kactors.api.meta import is_being_deleted, is_true, name_of, namespace_of, owners_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
+from kactors.console.safe_output import printable
 from kactors.controllers.pods import node_of
 from kactors.evidence.notice import Notice
 from kactors.faults import disk as _disk  # noqa: F401 - or each copy with a fault would load it
@@ -36,7 +37,6 @@ from kactors.resilience.runs.shortcuts import spare_nodes, with_shortcuts
 from kactors.resilience.runs.upgrades import Upgrade, upgraded
 from kactors.resilience.terms import INSTALL
 from kactors.runtime.sim.huge_pages import keep_small_pages
-from kactors.safe_output import printable
 from kactors.scenario.manifest_files import keys_of, versions_defined_by
 from kactors.scenario.runner.convergence import unsettled
 from kactors.scenario.runner.run_environment import RunEnvironment

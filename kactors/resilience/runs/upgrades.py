@@ -10,8 +10,8 @@ from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, deep_copy, field, put
 from kactors.api.patch.strategic import apply_strategic_patch
 from kactors.api.registry import REGISTRY
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.inputs.lifecycle import ROLLOUT, UPGRADE, Lifecycle
 from kactors.resilience.inputs.release import (
     Identity,

@@ -6,7 +6,7 @@ program on asyncio never loads it.
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 from kactors.runtime.live.clock import LiveClock as LiveClock
 from kactors.runtime.live.host import LiveHost as LiveHost
 from kactors.runtime.live.host import LiveTask as LiveTask

@@ -29,7 +29,7 @@ from heapq import heapify, heappop, heappush
 from math import ceil, inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.hardware import UNLIMITED_PROCESS, Hardware, Process
 from kactors.runtime.interface import current

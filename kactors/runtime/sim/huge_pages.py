@@ -14,7 +14,7 @@ from contextlib import suppress
 from time import process_time  # noqa: TID251 - it decides about pages, which no run can see
 from typing import Final
 
-from kactors import platforms
+from kactors.system import platforms
 
 LEAST_BYTES: Final = 64 << 20
 """A smaller process keeps its pages: it would gain less than the conversion costs."""

@@ -25,7 +25,7 @@ from heapq import heappop, heappush
 from math import floor
 from typing import TYPE_CHECKING, Any
 
-from kactors.garbage import rare_collections
+from kactors.interpreter.garbage import rare_collections
 from kactors.runtime.batch import Batch
 from kactors.runtime.clock import NANOSECONDS, first_ns_at
 from kactors.runtime.frames import awaiting, is_users

@@ -13,7 +13,7 @@ from contextlib import suppress
 from time import monotonic  # noqa: TID251 - it decides about cores, which no run can see
 from typing import Final
 
-from kactors import platforms
+from kactors.system import platforms
 
 _STAY_SECONDS: Final = 0.5
 

@@ -13,9 +13,9 @@ from textwrap import indent
 from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
 
+from kactors.console.plain_text import file_and_line
 from kactors.errors import UntestedWarning
 from kactors.evidence.notice import Notice, joint_fields
-from kactors.plain_text import file_and_line
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import is_users
 from kactors.runtime.statements import exception_fields

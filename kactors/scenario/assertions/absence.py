@@ -5,9 +5,9 @@ from typing import Any
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import is_being_deleted
 from kactors.controllers.controller_manager import ControllerManager
+from kactors.interpreter import classes
 from kactors.scenario.assertions.predicates import Predicate, stored
 from kactors.scenario.runner.view import View
 from kactors.scenario.why.objects import thing

@@ -9,12 +9,12 @@ from math import inf
 
 import attrs
 
-from kactors import classes
 from kactors.actors.supervision import above
 from kactors.actors.supervision import share as is_share
 from kactors.checking.actions import Get
 from kactors.checking.operation import Operation
 from kactors.cluster.traffic import Call, CallOutcome, Traffic
+from kactors.interpreter import classes
 from kactors.scenario.assertions.predicates import Predicate, Undecided
 from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.view import View

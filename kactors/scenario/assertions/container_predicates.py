@@ -5,9 +5,9 @@ from functools import partial
 
 import attrs
 
-from kactors import classes
 from kactors.actors.supervision import at_least
 from kactors.api.meta import uid_of
+from kactors.interpreter import classes
 from kactors.scenario.assertions.predicates import PodPredicate
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.known_objects import did_you_mean

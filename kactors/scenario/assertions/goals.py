@@ -2,8 +2,8 @@
 
 import attrs
 
-from kactors import classes
 from kactors.faults.checks import as_call
+from kactors.interpreter import classes
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.errors import InvalidScenario
 

@@ -2,9 +2,9 @@
 
 import attrs
 
-from kactors import classes
 from kactors.actors.supervision import above
 from kactors.actors.supervision import share as is_share
+from kactors.interpreter import classes
 from kactors.scenario.assertions.client_predicates import ApiClientPredicate
 from kactors.scenario.assertions.predicates import Predicate, Undecided
 from kactors.scenario.runner.known_objects import did_you_mean

@@ -12,7 +12,6 @@ from typing import ClassVar, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     generation_of,
@@ -26,6 +25,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field
 from kactors.cluster.components import CONTROLLER_MANAGER, SCHEDULER
 from kactors.faults.checks import as_call
+from kactors.interpreter import classes
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.ground_truth import Name
 from kactors.scenario.runner.known_objects import WORKLOADS, did_you_mean

@@ -21,7 +21,7 @@ import attrs
 from kactors.faults.plan import FaultPlan
 from kactors.forks.forked_process import Death, in_copy
 from kactors.forks.waiting_copy import CopyServer, WaitingCopy, leave_copy
-from kactors.preloading import preload
+from kactors.interpreter.preloading import preload
 from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.assertions.predicates import Pending, leaves_of
 from kactors.scenario.build import build_id

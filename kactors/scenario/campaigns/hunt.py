@@ -11,8 +11,8 @@ from typing import Final
 
 import attrs
 
+from kactors.console.safe_output import shell_command
 from kactors.evidence.verdict import Coverage, Judgement
-from kactors.safe_output import shell_command
 from kactors.scenario.campaigns.seed_runs import further_signature, run_group, spread_seeds
 from kactors.scenario.campaigns.shrink_file import shrink_failure
 from kactors.scenario.detail import is_exact_seed

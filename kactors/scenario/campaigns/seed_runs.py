@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
+from kactors.console.safe_output import printable
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.notice import Notice
-from kactors.safe_output import printable
 from kactors.scenario.detail import for_hunt, with_detail
 from kactors.scenario.loader import LoadedScenario, load, located
 from kactors.scenario.oracles.end_state import SameEnd

@@ -23,7 +23,7 @@ from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.loader import load, located
 from kactors.scenario.runner.run import Options, run
-from kactors.signals import uninterrupted
+from kactors.system.signals import uninterrupted
 
 #: Not ``-m``: garbage collection and generated code would double the time of the imports and exit.
 #: It takes the parent's import path, since ``-c`` lets the user's files hide standard modules.

@@ -4,10 +4,10 @@ They then start with generated codecs, filled caches and specialized bytecode. I
 because a fork server, also that of a Dask worker, can only be told what to import.
 """
 
-from kactors.garbage import loading_modules
+from kactors.interpreter.garbage import loading_modules
 
 with loading_modules():
-    from kactors.preloading import preload
+    from kactors.interpreter.preloading import preload
     from kactors.scenario import Calls, Scenario, Topology, deployment, service
 
     preload()

@@ -16,7 +16,7 @@ from typing import Final
 
 from kactors.api.objects import Object
 from kactors.api.redaction import REDACTED
-from kactors.signals import uninterrupted
+from kactors.system.signals import uninterrupted
 
 Answer = Callable[[str, str], Object | None]
 """Takes the target and the ``Accept`` header of a GET; returns None if nothing is there."""

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.plain_text import counted
-from kactors.safe_output import shell_command
+from kactors.console.plain_text import counted
+from kactors.console.safe_output import shell_command
 from kactors.scenario.campaigns.planted_marks import with_mark
 from kactors.scenario.campaigns.shrink import RUNS_MAX
 from kactors.scenario.corpus.planted_bugs import (

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import attrs
 
-from kactors.safe_output import replace_file
+from kactors.console.safe_output import replace_file
 from kactors.scenario.campaigns.shrink import RUNS_MAX, shrink
 from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import NothingPlanted

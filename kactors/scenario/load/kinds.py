@@ -11,12 +11,12 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import MalformedSelector, UnknownKind
 from kactors.api.labels import LabelSelector
 from kactors.api.objects import Object, field
 from kactors.client.resources import find_resource
 from kactors.faults.checks import as_call
+from kactors.interpreter import classes
 from kactors.scenario.errors import InvalidScenario
 
 _NAME: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,50}[a-z0-9])?")

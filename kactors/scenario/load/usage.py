@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
-from kactors import classes
 from kactors.cluster.addresses import APISERVER
+from kactors.interpreter import classes
 from kactors.runtime.sim.hardware import SimHardware
 from kactors.scenario.runner.timeline import ApiSample, MasterSample, Overload
 from kactors.scenario.runner.view import View

@@ -5,8 +5,8 @@ from typing import ClassVar, Final
 
 import attrs
 
-from kactors import classes
 from kactors.evidence.notice import Notice
+from kactors.interpreter import classes
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.end_differences import Difference, differences

@@ -4,7 +4,6 @@ from typing import ClassVar, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, labels_of, revision_of, split_key
@@ -13,6 +12,7 @@ from kactors.api.resource import Resource
 from kactors.client.informer import SharedInformer
 from kactors.client.reflector import Selection
 from kactors.client.resources import GroupVersionResource
+from kactors.interpreter import classes
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.objects import thing

@@ -5,10 +5,10 @@ from typing import ClassVar
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import is_terminal
+from kactors.interpreter import classes
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scheduler.resources import Resources, pod_requests, resources_of

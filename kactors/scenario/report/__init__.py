@@ -5,7 +5,7 @@ It depends only on the recorded run, and is the same, byte by byte, each time.
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.scenario.report.campaign_page import draw_campaign as draw_campaign

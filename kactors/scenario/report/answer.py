@@ -11,8 +11,8 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
+from kactors.interpreter import classes
 from kactors.scenario.runner.early_goals import SAME_TIME_S, has_seen
 from kactors.scenario.runner.outcome import Outcome, Violation
 from kactors.scenario.runner.timeline import FaultSpan, GoalOutcome, Sample, Timeline

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.scenario.report.markup import WIDTH, plot, rect, row, svg, tag, text_at
 from kactors.scenario.runner.timeline import FaultSpan, Timeline
 

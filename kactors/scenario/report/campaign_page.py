@@ -5,10 +5,10 @@ from html import escape
 from math import log10
 from typing import Final
 
+from kactors.console.plain_text import counted
 from kactors.evidence.verdict import Judgement
 from kactors.faults import FAULTS
 from kactors.faults.injector import Counts
-from kactors.plain_text import counted
 from kactors.runtime.probes import is_rare
 from kactors.scenario.report.availability import availability_table
 from kactors.scenario.report.markup import (

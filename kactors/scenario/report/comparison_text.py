@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterator
 from typing import Any, Final
 
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.scenario.comparison import Comparison
 
 #: Maximum objects named for one difference, and maximum characters of a value.

@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from html import escape
 from itertools import groupby, pairwise
 
-from kactors import classes
-from kactors.plain_text import counted
+from kactors.console.plain_text import counted
+from kactors.interpreter import classes
 from kactors.scenario.assertions.goals import Always, Goal
 from kactors.scenario.report.axis import Axis
 from kactors.scenario.report.markup import (

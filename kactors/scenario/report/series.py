@@ -7,7 +7,7 @@ from math import ceil, log10
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.scenario.report.answer import workloads_of
 from kactors.scenario.report.axis import Axis
 from kactors.scenario.report.charts import areas, columns, decades, lines, top_of

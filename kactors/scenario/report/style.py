@@ -4,7 +4,7 @@ from importlib import resources
 from string import Template
 from typing import Final
 
-from kactors.html_page import BASE_STYLE, html_page
+from kactors.console.html_page import BASE_STYLE, html_page
 
 
 def _template(body: str) -> Template:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from html import escape
 from typing import Final
 
-from kactors.plain_text import counted
+from kactors.console.plain_text import counted
 from kactors.scenario.report.answer import (
     FindingGroup,
     findings_of,

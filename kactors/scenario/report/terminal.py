@@ -5,9 +5,9 @@ from collections.abc import Iterable, Iterator, Sequence
 import attrs
 
 from kactors.checking.availability import Availability
+from kactors.console.plain_text import counted
 from kactors.evidence.verdict import Judgement, accept_line
 from kactors.faults.injector import Counts
-from kactors.plain_text import counted
 from kactors.scenario.report.answer import answer_of, findings_of, goal_timings
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.why.pods import fate_lines

@@ -10,8 +10,8 @@ import attrs
 
 from kactors.checking.availability import Availability, most_frequent
 from kactors.checking.operation import Operation
+from kactors.console.plain_text import file_and_line
 from kactors.evidence.notice import Notice, without_details
-from kactors.plain_text import file_and_line
 from kactors.runtime.statements import exception_fields
 from kactors.scenario.application_clients import Clients, History, RunPhase
 from kactors.scenario.runner.availability import row_of_operations

@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterator
 from pathlib import Path
 
 import kactors
-from kactors import classes
 from kactors.actors import World
 from kactors.actors.errors import HandlerError, leaves
 from kactors.evidence.notice import Notice
+from kactors.interpreter import classes
 from kactors.runtime.statements import exception_fields
 from kactors.search.signatures import place_of, refined
 

@@ -6,10 +6,10 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.evidence.notice import Notice
 from kactors.faults.injector import Injector
 from kactors.faults.when import At
+from kactors.interpreter import classes
 from kactors.scenario.assertions.goals import Always, Goal
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.timeline import GoalOutcome

@@ -14,8 +14,8 @@ from typing import Final, Literal, get_args
 
 import attrs
 
-from kactors import classes
 from kactors.api.redaction import REDACTED, is_sensitive
+from kactors.interpreter import classes
 from kactors.scenario.runner.end_state import EndState, Facts
 
 Topic = Literal["data", "missing", "surplus", "number", "value"]

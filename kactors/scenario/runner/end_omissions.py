@@ -13,9 +13,9 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import finalizers_of, generation_of, is_being_deleted, namespace_of, uid_of
 from kactors.api.objects import Object, field
+from kactors.interpreter import classes
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scenario.runner.ground_truth import Change

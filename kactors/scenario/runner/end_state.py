@@ -19,7 +19,6 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import (
     annotations_of,
     finalizers_of,
@@ -36,6 +35,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.cluster.clients import RIVAL_ANNOTATION
+from kactors.interpreter import classes
 from kactors.scenario.clients import HISTORY_NAME
 from kactors.scenario.runner.end_omissions import OmissionHistory, Omissions
 from kactors.scenario.runner.ground_truth import Change, GroundTruth

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Final, Literal, get_args
 
-from kactors import classes
 from kactors.checking.availability import seconds
+from kactors.interpreter import classes
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.timeline import Overload, Sample, Timeline
 

@@ -7,8 +7,8 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.evidence.notice import Notice
+from kactors.interpreter import classes
 from kactors.scenario.assertions.absence import Gone
 from kactors.scenario.assertions.client_predicates import ApiAnswers, FasterThan, Served
 from kactors.scenario.assertions.goals import Always, Eventually, Goal

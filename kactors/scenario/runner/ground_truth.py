@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Final
 
-from kactors import classes
 from kactors.actors import Actor
 from kactors.api.codec import decode
 from kactors.api.objects import Object
@@ -24,6 +23,7 @@ from kactors.cluster.simulated import SimulatedCluster
 from kactors.etcd.messages.kv import KeyValue
 from kactors.etcd.server.member_base import MemberBase
 from kactors.etcd.server.store import Store
+from kactors.interpreter import classes
 
 #: Changes kept for comparing members; more than they ever lag behind each other.
 _REMEMBERED: Final = 100_000

@@ -2,8 +2,8 @@
 
 from typing import TYPE_CHECKING
 
-from kactors import classes
 from kactors.cluster.simulated import SimulatedCluster
+from kactors.interpreter import classes
 from kactors.scenario.runner.known_objects import KnownObjects
 from kactors.scenario.scenario import Scenario
 

@@ -14,14 +14,14 @@ from typing import Any, Final, TextIO
 
 import attrs
 
-from kactors import classes
 from kactors.api.behaviour_annotations import PREFIX
 from kactors.api.meta import annotations_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.redaction import Redactor
 from kactors.cluster.simulated import SimulatedCluster
+from kactors.console.safe_output import printable
+from kactors.interpreter import classes
 from kactors.node.runtime.log import ContainerLog
-from kactors.safe_output import printable
 from kactors.scenario.runner.ground_truth import Change, GroundTruth, Name
 
 #: The size of the lines that are kept for each source, as a kubelet's ``containerLogMaxSize``, ...

@@ -6,11 +6,11 @@ from typing import Any, Literal
 
 import attrs
 
-from kactors import classes
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, fault_took_effect, judge
 from kactors.faults.injector import Counts
+from kactors.interpreter import classes
 from kactors.scenario.runner.logs import LogTail, SourceLog
 from kactors.scenario.runner.timeline import GoalOutcome, Timeline
 from kactors.scenario.scenario import Scenario

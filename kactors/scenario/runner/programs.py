@@ -12,12 +12,12 @@ from zlib import crc32
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.apiserver.authentication.user import service_account_user
 from kactors.cluster.custom_components import CustomProgram
 from kactors.cluster.simulated import SimulatedCluster
+from kactors.interpreter import classes
 from kactors.node.errors import ConfigMissing, ContainerNotStarted, VolumeNotReady
 from kactors.node.machine import Life
 from kactors.node.pods.environment import environment_of, expand

@@ -13,7 +13,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.cluster.custom_controllers import controller_hosts
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.digest import Digest
@@ -23,6 +22,7 @@ from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.injector import Injector
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
+from kactors.interpreter import classes
 from kactors.scenario.clients import ApiLoad
 from kactors.scenario.detail import at_needed_detail
 from kactors.scenario.oracle import Oracle, Scene

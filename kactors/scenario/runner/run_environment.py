@@ -35,7 +35,7 @@ from kactors.evidence.notice import Notice, as_warning, without_details
 from kactors.faults.fault import FaultTarget
 from kactors.faults.injector import Injector
 from kactors.faults.worlds import SimTarget
-from kactors.garbage import rare_collections
+from kactors.interpreter.garbage import rare_collections
 from kactors.runtime.probes import Probes
 from kactors.scenario.application_clients import History
 from kactors.scenario.errors import GoalRaised, InvalidScenario, NoSuchPod

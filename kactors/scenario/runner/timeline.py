@@ -11,7 +11,6 @@ from typing import Literal
 
 import attrs
 
-from kactors import classes
 from kactors.actors import World
 from kactors.api.meta import is_true
 from kactors.api.objects import Object, field
@@ -19,6 +18,7 @@ from kactors.checking.availability import Availability
 from kactors.cluster.pod_query import workload_of
 from kactors.etcd.server.member_base import MemberBase
 from kactors.faults.injector import Injector
+from kactors.interpreter import classes
 from kactors.scenario.oracle import Finding
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.view import ScenarioClock, View

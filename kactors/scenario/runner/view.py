@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import uid_of
 from kactors.checking.operation import Operation
 from kactors.cluster.observer import RunningContainer
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.traffic import Traffic
+from kactors.interpreter import classes
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.application_clients import History
 from kactors.scenario.runner.ground_truth import Change, GroundTruth, Name

@@ -4,7 +4,6 @@ from collections.abc import Awaitable, Callable, Container, Iterable
 from functools import partial
 from itertools import takewhile
 
-from kactors import classes
 from kactors.actors.errors import RequestError
 from kactors.api.errors import (
     BY_WEBHOOK,
@@ -24,6 +23,7 @@ from kactors.client.errors import ClientError
 from kactors.client.rest import Client
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.faults.worlds import SimTarget
+from kactors.interpreter import classes
 from kactors.runtime import Event, move_on_after, open_nursery, sleep
 from kactors.scenario.errors import InvalidScenario, StepFailed
 from kactors.scenario.manifest_files import texts_in

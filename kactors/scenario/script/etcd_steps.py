@@ -9,13 +9,13 @@ from abc import ABC, abstractmethod
 from contextlib import suppress
 from typing import ClassVar, TypeAlias
 
-from kactors import classes
 from kactors.etcd import messages
 from kactors.etcd.client import EtcdClient
 from kactors.etcd.errors import Compacted, MemberNotFound, MemberNotLearner, PeerUrlExists
 from kactors.etcd.member_url import MemberUrl
 from kactors.etcd.messages import Alarm, AlarmAction, Range
 from kactors.etcd.messages.cluster import Member
+from kactors.interpreter import classes
 from kactors.scenario.runner.view import View
 from kactors.scenario.script.steps import ScriptStep, Step
 

@@ -11,10 +11,10 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import annotations_of, is_being_deleted, labels_of, name_of, namespace_of
 from kactors.api.objects import Object
 from kactors.client.rest import Client
+from kactors.interpreter import classes
 from kactors.scenario.errors import StepFailed
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.manifest_rendering import RELEASE_NAME, Deployer

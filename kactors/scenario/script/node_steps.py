@@ -4,9 +4,9 @@ from collections.abc import Container
 
 import attrs
 
-from kactors import classes
 from kactors.client.rest import Client
 from kactors.faults.checks import name_tuple
+from kactors.interpreter import classes
 from kactors.scenario.runner.view import View
 from kactors.scenario.script.steps import Cordon, Step, Uncordon, evict_pods
 

@@ -6,7 +6,6 @@ from typing import Final, Literal
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import AlreadyExists, ApiError, Invalid, NotFound, UnknownKind
 from kactors.api.meta import generation_of, is_true, name_of, namespace_of, revision_of
 from kactors.api.objects import Object, core_object, field
@@ -15,6 +14,7 @@ from kactors.client.errors import Unavailable
 from kactors.client.rest import Client
 from kactors.client.watch import DELETED
 from kactors.cluster.manifests import ensure_exists, located, patch_three_way
+from kactors.interpreter import classes
 from kactors.runtime import move_on_after, sleep
 from kactors.scenario.manifest_files import keys_of, texts_in
 from kactors.scenario.script.hooks import (

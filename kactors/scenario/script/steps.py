@@ -13,7 +13,6 @@ from typing import Any, Final, Self
 
 import attrs
 
-from kactors import classes
 from kactors.actors.errors import RequestError
 from kactors.api.errors import Conflict, NotFound, TooManyRequests, UnknownKind
 from kactors.api.kubelet_requests import Execute
@@ -39,6 +38,7 @@ from kactors.cluster.manifests import custom_resource, kubectl_apply
 from kactors.cluster.pod_query import PodQuery, workload_of
 from kactors.faults.checks import as_call, name_tuple
 from kactors.faults.fault import SYMBOL
+from kactors.interpreter import classes
 from kactors.runtime import current_time_ns, sleep
 from kactors.scenario.errors import InvalidScenario, StepFailed
 from kactors.scenario.runner.view import View

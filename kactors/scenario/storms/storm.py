@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.cluster.components import masters, nodes
 from kactors.cluster.custom_controllers import CustomController, controller_hosts
@@ -26,6 +25,7 @@ from kactors.faults.host import Bounce, Pause, Restart
 from kactors.faults.names import name_of, present_name
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
+from kactors.interpreter import classes
 from kactors.runtime.random import Random, stream
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.zones import can_grow

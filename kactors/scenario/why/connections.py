@@ -4,9 +4,9 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Final
 
-from kactors import classes
 from kactors.faults.host import ClockDrift, ClockJump
 from kactors.faults.network_fault import NetworkFault
+from kactors.interpreter import classes
 from kactors.scenario.why.explanation import Cause
 from kactors.scenario.why.nodes import way_trouble
 from kactors.scenario.why.records import Records

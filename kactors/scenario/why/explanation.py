@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 
 #: The sources of the causes that are written in a scenario, and have no cause themselves.
 _ROOTS: Final = ("fault", "step")

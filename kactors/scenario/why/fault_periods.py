@@ -3,11 +3,11 @@
 import re
 from collections.abc import Callable, Iterable
 
-from kactors import classes
 from kactors.faults.checks import as_call
 from kactors.faults.fault import Fault
 from kactors.faults.network_fault import NetworkFault
 from kactors.faults.when import matches_address
+from kactors.interpreter import classes
 from kactors.transport.envelope import Address
 from kactors.transport.link import LinkRule
 

@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from math import inf
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import get_condition, is_true, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
+from kactors.interpreter import classes
 from kactors.scenario.places import Keys
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.explanation import Cause

@@ -7,8 +7,8 @@ from typing import Final
 
 from kactors.api.meta import get_condition, is_true
 from kactors.api.objects import Object, field
+from kactors.console.plain_text import listed
 from kactors.controllers.taint_eviction import no_execute_taints, tolerated_for
-from kactors.plain_text import listed
 from kactors.scenario.why.explanation import Cause
 from kactors.scenario.why.fault_periods import FaultPeriod
 from kactors.scenario.why.objects import author_text

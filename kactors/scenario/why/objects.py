@@ -26,7 +26,7 @@ from kactors.api.pods import is_terminal
 from kactors.api.redaction import redacted
 from kactors.api.registry import REGISTRY
 from kactors.cluster.pod_killer import FAULT_INJECTOR
-from kactors.plain_text import counted
+from kactors.console.plain_text import counted
 from kactors.scenario.places import Keys
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.explanation import Cause

@@ -8,9 +8,9 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.meta import get_condition, is_true, name_of, owner_of_controller
 from kactors.api.objects import field
+from kactors.interpreter import classes
 from kactors.scenario.errors import NoSuchPod
 from kactors.scenario.runner.logs import LogTail
 from kactors.scenario.why.containers import restarts

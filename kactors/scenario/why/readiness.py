@@ -4,7 +4,6 @@ from collections.abc import Iterable, Sequence
 from math import inf
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import (
     annotations_of,
     is_being_deleted,
@@ -17,6 +16,7 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field
 from kactors.api.pods import is_terminal
+from kactors.interpreter import classes
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.lives import PodLife
 from kactors.scenario.why.objects import key_of, marks

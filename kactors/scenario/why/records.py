@@ -11,7 +11,6 @@ from itertools import islice
 from math import inf
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from kactors import classes
 from kactors.actors import Actor
 from kactors.api.codec import decode
 from kactors.api.meta import generation_of, get_condition, is_being_deleted, labels_of, uid_of
@@ -21,9 +20,10 @@ from kactors.api.redaction import Redactor
 from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.server import ApiServer
+from kactors.console.plain_text import listed
 from kactors.faults.fault import Fault
+from kactors.interpreter import classes
 from kactors.node.runtime.cri import ContainerStatus
-from kactors.plain_text import listed
 from kactors.scenario.places import Places
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.explanation import Cause

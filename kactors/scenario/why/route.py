@@ -21,11 +21,11 @@ from kactors.api.service_addresses import family_of
 from kactors.cluster.components import CONTROLLER_MANAGER
 from kactors.cluster.simulated import ADMIN_HOST, OUTSIDE_IPS
 from kactors.cluster.traffic import Call, CallOutcome, service_named
+from kactors.console.plain_text import listed
 from kactors.faults.when import matches, matches_address, may_cross
 from kactors.node.proxy.dataplane import NETWORK_ACTOR, Attempt
 from kactors.node.proxy.obstacle import Obstacle, Stop
 from kactors.node.runtime.addresses import declares, ports_of
-from kactors.plain_text import listed
 from kactors.scenario.places import Keys
 from kactors.scenario.why.containers import FIX_PROGRAM, container_end
 from kactors.scenario.why.explanation import Cause, Explanation

@@ -11,7 +11,7 @@ from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated
 from kactors.api.pods import all_containers
 from kactors.cluster.components import SCHEDULER
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.scenario.places import Keys
 from kactors.scenario.why.explanation import Cause
 from kactors.scenario.why.nodes import master_troubles, taint_text, tainting, taints_of

@@ -21,9 +21,9 @@ from kactors.api.placement import RequiredNodeAffinity, find_untolerated
 from kactors.api.pods import is_terminal
 from kactors.cluster.components import CONTROLLER_MANAGER
 from kactors.cluster.pod_query import PodQuery
+from kactors.console.plain_text import counted
 from kactors.controllers.pod_garbage_collector import OUT_OF_SERVICE
 from kactors.controllers.taint_eviction import no_execute_taints, tolerated_for
-from kactors.plain_text import counted
 from kactors.scenario.places import Keys
 from kactors.scenario.why.containers import container_end, ended_attempt, last_end
 from kactors.scenario.why.explanation import Cause, Explanation

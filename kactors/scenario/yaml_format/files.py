@@ -11,11 +11,11 @@ from typing import Any, Final, TypeAlias
 
 import attrs
 
-from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.other_tools import other_tool_advice
 from kactors.cluster.topology import Topology
 from kactors.errors import KactorsError
+from kactors.interpreter import classes
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scenario.places import Definition, note_definition

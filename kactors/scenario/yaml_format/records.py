@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache, cached_property
 from typing import Any, Final, TypeAlias
 
-from kactors import classes
 from kactors.errors import KactorsError
+from kactors.interpreter import classes
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.yaml_format.values import (
     Form,

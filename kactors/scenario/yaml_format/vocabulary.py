@@ -16,11 +16,11 @@ from typing import Any, Final, Literal, Union, get_args, get_origin
 import attrs
 
 import kactors.scenario as names
-from kactors import classes
 from kactors.api.objects import Object
-from kactors.exports import exported_names
 from kactors.faults.fault import KINDS
 from kactors.faults.when import TRIGGERS
+from kactors.interpreter import classes
+from kactors.interpreter.exports import exported_names
 from kactors.scenario import reference
 from kactors.scenario.load.kinds import Load
 from kactors.scenario.script.steps import ScriptStep

@@ -8,11 +8,11 @@ from typing import Any, Final
 import attrs
 import msgpack
 
-from kactors import classes
 from kactors.api.errors import ExpressionError
 from kactors.api.objects import Object
 from kactors.api.placement import NodeSelector, selects_device
 from kactors.api.quantity import parse_quantity
+from kactors.interpreter import classes
 from kactors.scheduler.errors import SchedulerError
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.record import record

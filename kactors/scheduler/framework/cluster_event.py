@@ -8,7 +8,7 @@ import enum
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from kactors import classes
+from kactors.interpreter import classes
 
 if TYPE_CHECKING:
     from kactors.scheduler.pod_info import PodInfo

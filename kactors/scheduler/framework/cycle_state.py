@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 import attrs
 
-from kactors import classes
 from kactors.api.features import MINOR
+from kactors.interpreter import classes
 from kactors.runtime.random import Random
 from kactors.scheduler.cache import Cache
 from kactors.scheduler.cluster_view import ClusterView

@@ -6,8 +6,8 @@ Source: kubernetes pkg/scheduler/framework/runtime/framework.go.
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from kactors import classes
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 from kactors.scheduler.config import Profile
 from kactors.scheduler.effects import Effect
 from kactors.scheduler.errors import ConfigurationError, CycleError, UnknownPluginError

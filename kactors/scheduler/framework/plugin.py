@@ -30,7 +30,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import attrs
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.scheduler.framework.cluster_event import (
     Action,
     ClusterEvent,

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Any, Final
 import attrs
 import msgpack
 
-from kactors import classes
 from kactors.api.features import enabled
 from kactors.api.meta import is_being_deleted, name_of, namespace_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.placement import NodeSelector
 from kactors.api.times import duration_or_none
+from kactors.interpreter import classes
 from kactors.scheduler.devices.claims import (
     RESERVED_MAX,
     allocated,

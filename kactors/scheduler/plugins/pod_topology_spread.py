@@ -8,10 +8,10 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.labels import NOTHING, LabelSelector
 from kactors.api.objects import Object
 from kactors.api.placement import find_untolerated
+from kactors.interpreter import classes
 from kactors.scheduler.cluster_view import ClusterView
 from kactors.scheduler.framework.cluster_event import (
     Action,

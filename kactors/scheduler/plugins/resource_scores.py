@@ -9,8 +9,8 @@ import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 from kactors.scheduler.errors import ConfigurationError
 from kactors.scheduler.framework.plugin import (
     MAX_NODE_SCORE,

@@ -6,13 +6,13 @@ Source: kubernetes pkg/scheduler/framework/plugins/tainttoleration/taint_tolerat
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.placement import (
     PREFER_NO_SCHEDULE,
     find_untolerated,
     tolerates,
 )
+from kactors.interpreter import classes
 from kactors.scheduler.framework.cluster_event import (
     Action,
     ClusterEvent,

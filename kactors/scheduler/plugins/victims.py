@@ -13,9 +13,9 @@ from typing import Self
 
 import attrs
 
-from kactors import classes
 from kactors.api.labels import LabelSelector
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import Code, Status

@@ -9,7 +9,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.features import enabled
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, is_being_deleted, labels_of, name_of, namespace_of
@@ -24,6 +23,7 @@ from kactors.api.volume_binding import (
     is_fully_bound,
     satisfies,
 )
+from kactors.interpreter import classes
 from kactors.scheduler.cluster_view import ClusterView
 from kactors.scheduler.effects import AwaitVolumes, Effect, PodName, WriteObject
 from kactors.scheduler.framework.cluster_event import (

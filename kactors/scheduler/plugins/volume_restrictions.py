@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.objects import Object
+from kactors.interpreter import classes
 from kactors.scheduler.framework.cluster_event import (
     Action,
     ClusterEvent,

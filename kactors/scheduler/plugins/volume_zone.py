@@ -6,10 +6,10 @@ Source: kubernetes pkg/scheduler/framework/plugins/volumezone/volume_zone.go.
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from kactors import classes
 from kactors.api.meta import labels_of
 from kactors.api.objects import Object
 from kactors.api.volume_binding import class_of
+from kactors.interpreter import classes
 from kactors.scheduler.framework.cluster_event import (
     Action,
     ClusterEvent,

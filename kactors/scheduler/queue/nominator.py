@@ -6,7 +6,7 @@ Source: kubernetes pkg/scheduler/backend/queue/nominator.go.
 from collections.abc import Iterable
 from typing import Final
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.scheduler.pod_info import PodInfo
 
 

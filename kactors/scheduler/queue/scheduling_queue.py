@@ -14,7 +14,7 @@ Source: kubernetes pkg/scheduler/backend/queue/scheduling_queue.go.
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.framework.plugin import PreEnqueuePlugin, QueueSortPlugin
 from kactors.scheduler.pod_info import PodInfo

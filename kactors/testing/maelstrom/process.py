@@ -21,7 +21,7 @@ from kactors.programs.native.keeper import check_available
 from kactors.programs.native.machine_disk import HOME, MachineDisk
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
-from kactors.signals import uninterrupted
+from kactors.system.signals import uninterrupted
 from kactors.testing.maelstrom.messages import CannotStart, NodeFailed
 
 if TYPE_CHECKING:

@@ -12,11 +12,11 @@ import attrs
 import orjson
 
 from kactors.checking.events import event_as_json
+from kactors.console.safe_output import NewFile, replace_files, warns_unwritten
 from kactors.evidence.notice import Notice, without_details
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults import FaultPlan, to_yaml
 from kactors.runtime.random import stream
-from kactors.safe_output import NewFile, replace_files, warns_unwritten
 from kactors.search import Subject, items_of
 from kactors.search.signatures import LAST_WORDS, refined
 from kactors.testing.evidence import (

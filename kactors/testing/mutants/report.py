@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
-from kactors.plain_text import counted
-from kactors.safe_output import shell_command
+from kactors.console.plain_text import counted
+from kactors.console.safe_output import shell_command
 from kactors.search.failure_files import FailureFiles
 from kactors.search.planted_bugs import BugHunt, Column
 from kactors.search.run_summary import Run

@@ -13,7 +13,7 @@ The packages follow the flow of data: `adapters`, `schedules`, `simulation`, `ch
 
 from typing import TYPE_CHECKING
 
-from kactors.exports import export_on_demand
+from kactors.interpreter.exports import export_on_demand
 from kactors.testing.raft.adapters.answers import CommandRefused as CommandRefused
 from kactors.testing.raft.adapters.class_adapter import ClassRaft as ClassRaft
 from kactors.testing.raft.adapters.ours import OURS as OURS

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable
 
-from kactors import classes
 from kactors.checking.raft_invariants import Violation
 from kactors.evidence.acceptance import Acceptance, Kind, Rule, has_text
 from kactors.evidence.notice import Notice
+from kactors.interpreter import classes
 from kactors.search.signatures import refined
 
 

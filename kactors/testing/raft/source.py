@@ -9,8 +9,8 @@ from typing import Any, Final, Self
 import attrs
 import cattrs
 
+from kactors.console.safe_output import replace_file
 from kactors.evidence.notice import Notice
-from kactors.safe_output import replace_file
 from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
 from kactors.search.overruns import in_time
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource, relative_to_here

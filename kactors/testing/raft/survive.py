@@ -10,10 +10,10 @@ from pathlib import Path
 import attrs
 
 from kactors.checking.raft_invariants import Violation
+from kactors.console.safe_output import replace_file
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
-from kactors.safe_output import replace_file
 from kactors.search.signatures import refined
 from kactors.testing.raft.adapters.class_adapter import ClassRaft
 from kactors.testing.raft.adapters.load import implementation_of

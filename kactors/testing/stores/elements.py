@@ -10,8 +10,8 @@ from kactors.checking import Operation, check
 from kactors.checking.events import Event
 from kactors.checking.isolation import LEVEL_OF
 from kactors.checking.object_models import Call, QueueModel
+from kactors.console.plain_text import counted
 from kactors.evidence.notice import Notice
-from kactors.plain_text import counted
 from kactors.runtime import Random, stream
 from kactors.testing.maelstrom.settings import Settings
 from kactors.testing.maelstrom.workloads.elements import GrowOnlySet

@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from kactors.checking import Operation
 from kactors.checking.operation import time_text
-from kactors.plain_text import counted
+from kactors.console.plain_text import counted
 from kactors.storage.lost_file import LostChange, LostFile
 from kactors.testing.stores.registers import lost_writes
 

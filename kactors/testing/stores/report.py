@@ -9,11 +9,11 @@ import attrs
 from kactors.checking import write_history
 from kactors.checking.events import event_as_json
 from kactors.checking.operation import time_text
+from kactors.console.plain_text import counted, listed
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Evidence, Judgement
 from kactors.faults.fault import Fault
 from kactors.faults.plan import FaultPlan
-from kactors.plain_text import counted, listed
 from kactors.search.campaign import Campaign
 from kactors.search.subject_hunt import verdict_text
 from kactors.testing.stores.elements import events_of

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from kactors.console.plain_text import listed
 from kactors.faults.points import Operation, Points
-from kactors.plain_text import listed
 from kactors.testing.sweeps.timeline import CLIENT
 from kactors.transport.endpoint import join_endpoint
 from kactors.transport.envelope import Address, Envelope

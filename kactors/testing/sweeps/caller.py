@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING
 
 import attrs
 
+from kactors.console.safe_output import shell_command
+from kactors.console.search_options import RUNNING_TEST
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice, short_digest
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, accept_line, judge
 from kactors.runtime.frames import is_users
-from kactors.safe_output import shell_command
 from kactors.search.display import Display, ScriptDisplay
 from kactors.search.pytest_runs import Token, TokenSource, save_files
 from kactors.search.replay_file import source_text
-from kactors.search_options import RUNNING_TEST
 from kactors.testing.sweeps.calls import origin_of
 from kactors.testing.sweeps.causes import Causes
 
@@ -70,7 +70,7 @@ class Caller:
     Attributes:
         test: the node ID of the test; empty for a script.
         scope: the fields that name the test in the ids of its findings and warnings.
-        runs, seed, max_time_s, faults, jobs, replays: see `kactors.search_options`.
+        runs, seed, max_time_s, faults, jobs, replays: see `kactors.console.search_options`.
         timing: that of ``--kactors-timing``.
         is_simulated: whether ``--kactors-simulate`` is given.
         replay: the text of a `Token`, if only that run is wanted.

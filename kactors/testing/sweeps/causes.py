@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from itertools import takewhile
 from typing import Any
 
-from kactors import classes
+from kactors.console.plain_text import counted, listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import counted, listed
+from kactors.interpreter import classes
 from kactors.runtime.sim.unhandled import assertion_in
 from kactors.runtime.statements import exception_fields
 from kactors.search.campaign import Campaign

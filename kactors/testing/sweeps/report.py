@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
-from kactors.html_page import BASE_STYLE, html_page
+from kactors.console.html_page import BASE_STYLE, html_page
+from kactors.console.safe_output import printable
 from kactors.runtime.clock import NANOSECONDS
-from kactors.safe_output import printable
 from kactors.testing.sweeps.timeline import CLIENT, Event
 
 if TYPE_CHECKING:

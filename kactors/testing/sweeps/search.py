@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import attrs
 
+from kactors.console.plain_text import counted, listed
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.forks.forked_process import Death
-from kactors.plain_text import counted, listed
 from kactors.runtime.clock import NANOSECONDS
 from kactors.search.runner import Group, Runner
 from kactors.testing.sweeps.aims import OF_LINKS, Aim, Targets, Trial, in_turns, recovery_of

@@ -12,11 +12,12 @@ from typing import Any, Final, overload
 import attrs
 
 from kactors.actors import World, WorldHost
+from kactors.console.plain_text import counted, listed
+from kactors.console.search_options import SETTINGS
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
 from kactors.faults.checks import is_number
-from kactors.plain_text import counted, listed
 from kactors.programs.processes.garbage import series_of_worlds
 from kactors.runtime.sim.timing import TOGETHER_NS, Purpose, TimingName, timing_named
 from kactors.search import Subject, items_of
@@ -24,7 +25,6 @@ from kactors.search.overruns import in_time
 from kactors.search.pytest_runs import Token
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import shrink_in_time
-from kactors.search_options import SETTINGS
 from kactors.testing.sweeps.caller import Caller, replay_evidence, with_note
 from kactors.testing.sweeps.calls import (
     GIVEN,

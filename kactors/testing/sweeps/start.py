@@ -33,7 +33,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Death, in_copy
-from kactors.preloading import import_all, installed_modules
+from kactors.interpreter.preloading import import_all, installed_modules
 from kactors.programs import patches
 from kactors.programs.bytecode import Bytecode, Compiled
 from kactors.programs.command import console_scripts

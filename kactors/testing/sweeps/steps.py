@@ -10,7 +10,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any
 from unittest import mock
 
-from kactors.plain_text import file_and_line
+from kactors.console.plain_text import file_and_line
 from kactors.programs.loops.loop import Handle
 from kactors.programs.processes.preemption import Preemption
 from kactors.runtime.frames import awaiting, calling, is_users

@@ -9,19 +9,19 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from kactors import platforms
+from kactors.console.plain_text import listed
 from kactors.errors import KactorsError
 from kactors.evidence.verdict import Coverage
 from kactors.faults import Fault
 from kactors.faults.checks import is_number
 from kactors.faults.names import name_of
-from kactors.plain_text import listed
 from kactors.programs.errors import NeedsProcess
 from kactors.search.dask_workers import DaskWorkers
 from kactors.search.overruns import in_time
 from kactors.search.pytest_runs import Token
 from kactors.search.runner import Runner
-from kactors.signals import no_lost_ctrl_c
+from kactors.system import platforms
+from kactors.system.signals import no_lost_ctrl_c
 from kactors.testing.sweeps.aims import SWEEP_KINDS, Aim, Targets
 from kactors.testing.sweeps.caller import Caller, replay_evidence
 from kactors.testing.sweeps.calls import is_skip, refuse_generator, wanted_parameters

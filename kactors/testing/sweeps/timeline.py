@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kactors.faults.points import Operation, Points
 from kactors.faults.watcher import tag_of
+from kactors.interpreter.source_files import is_installed
 from kactors.programs.current import current, outside_of_programs
 from kactors.runtime.frames import awaiting, calling, is_users
 from kactors.runtime.statements import is_own
 from kactors.search.user_code import Line, lines_of, lines_text
-from kactors.source_files import is_installed
 from kactors.transport.envelope import Envelope, Kind
 
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ from typing import Final
 
 import httptools
 
-from kactors import classes
+from kactors.interpreter import classes
 from kactors.runtime import fail_after
 from kactors.transport.http.messages import Header, MalformedMessage, Response, encode_head
 from kactors.transport.streams import ByteStream, StreamBroken, StreamNetwork

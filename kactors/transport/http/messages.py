@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterable, Sequence
 from http import HTTPStatus
 from typing import Final
 
-from kactors import classes
 from kactors.errors import KactorsError
+from kactors.interpreter import classes
 from kactors.transport.streams import ByteStream
 
 Header = tuple[bytes, bytes]

@@ -41,7 +41,7 @@ class Mine(Subject):
     def signature(self, outcome):
         return outcome.violation
 if __name__ == "__main__":
-    from kactors.cli.subjects import hunt_command
+    from kactors.cli.chaos.subjects import hunt_command
     hunt_command(Mine)()
 """
 RAFT = """

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors import platforms
+from kactors.system import platforms
 from tests.node.programs.conftest import cluster_with
 from tests.node.programs.user import sh
 

@@ -7,11 +7,11 @@ from pathlib import Path
 import attrs
 import pytest
 
-from kactors import platforms
 from kactors.faults import At, Bounce, For
 from kactors.forks.forked_process import in_copy
 from kactors.images import Image, load_images
 from kactors.runtime import current_time, sleep
+from kactors.system import platforms
 from tests.node.programs.conftest import cluster_with
 from tests.node.programs.test_faults import inject, run, start
 from tests.node.programs.user import PLAIN, mounts, sh, status_of

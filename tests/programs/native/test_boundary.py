@@ -17,9 +17,9 @@ from typing import Any
 
 import pytest
 
-from kactors import platforms
 from kactors.actors import World
 from kactors.programs.native import keeper
+from kactors.system import platforms
 from tests.programs.native.accounts import ACCOUNTS, Account, every_account, run_as
 from tests.programs.native.conftest import Compile, Run, needs_namespaces
 
@@ -155,7 +155,7 @@ def test_a_program_can_give_up_root(account: Account) -> None:
 
 
 _HELLO = """
-from kactors import platforms
+from kactors.system import platforms
 from kactors.actors import World
 for seed in (1, 2):
     with World(seed=seed) as world:
@@ -247,7 +247,7 @@ def test_absolute_links_lead_to_the_files_of_the_host(boundary: str) -> None:
 
 _COMPUTES = """
 import os, sys
-from kactors import platforms
+from kactors.system import platforms
 from kactors.actors import World
 from kactors.programs.native import disk_of
 world = World(seed=1)

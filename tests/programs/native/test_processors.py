@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from kactors import platforms
 from kactors.programs import ProgramError
 from kactors.programs.native import NativeUnavailable, calls, requirements
+from kactors.system import platforms
 from tests.programs.native.conftest import SOURCES
 
 CHECKS = re.findall(r"^CHECK\((\w+)\)", (SOURCES / "processors.c").read_text(), re.MULTILINE)

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from kactors import platforms
 from kactors.actors import World
+from kactors.system import platforms
 from tests.programs.native.accounts import ACCOUNTS, run_as
 
 PYTHON = "/usr/bin/python3"  # an ordinary user can run this one

@@ -17,7 +17,7 @@ from kactors.actors.requester import HostRequester
 from kactors.api.kubelet_requests import GetUsage, Usage
 from kactors.api.pods import all_containers
 from kactors.apiserver.authentication.user import admin_user
-from kactors.cli.scenarios import show
+from kactors.cli.common.scenarios import show
 from kactors.cluster.live import identities
 from kactors.cluster.live.control import HostControl
 from kactors.cluster.live.data_directory import DataDirectory

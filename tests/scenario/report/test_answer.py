@@ -3,7 +3,7 @@
 import attrs
 import pytest
 
-from kactors.cli.scenarios import show
+from kactors.cli.common.scenarios import show
 from kactors.scenario import (
     Always,
     At,

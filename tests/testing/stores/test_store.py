@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
-from kactors.cli.store import store as command
+from kactors.cli.protocols.store import store as command
 from kactors.faults import At, Bounce, FaultPlan, For, StalledDisk
 from kactors.testing.stores import Store, StoreError
 from kactors.testing.stores.ready_made import READY_MADE, EtcdGatewayClient

@@ -21,12 +21,12 @@ import pytest
 from kactors.actors import Actor, Request, World, message, serves
 from kactors.actors.errors import RequestError
 from kactors.actors.system_messages import SYSTEM, Inspect
+from kactors.console.search_options import RUNNING_TEST
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import Acceptance
 from kactors.faults import Bounce, Cut, Kill, Pause, Reboot, Reset, Stop, UntestedWarning
 from kactors.programs import ProgramError
 from kactors.runtime import sleep
-from kactors.search_options import RUNNING_TEST
 from kactors.testing import sweep
 from kactors.testing.maelstrom.process import why_no_tracer
 from kactors.testing.sweeps.caller import Caller

@@ -9,10 +9,10 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.objects import Object
 from kactors.api.patch.apply.managers import Fields, Path, element_of
 from kactors.api.patch.apply.shapes import ATOMIC, Shape
+from kactors.interpreter import classes
 
 
 class _Absent(Enum):

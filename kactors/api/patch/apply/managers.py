@@ -11,11 +11,11 @@ from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 import attrs
 
-from kactors import classes
 from kactors.api.codec import Memo
 from kactors.api.go_text import json_text, printed, quoted
 from kactors.api.objects import Object
 from kactors.api.patch.apply.shapes import Shape
+from kactors.interpreter import classes
 
 # Sets of fields, and their two forms: paths to compute with, and ``fieldsV1`` as objects have it.
 #

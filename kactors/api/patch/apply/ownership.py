@@ -16,7 +16,6 @@ from typing import Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.errors import ApiError, Cause, StatusDetails
 from kactors.api.objects import Object, same
 from kactors.api.patch.apply.compare import FieldDifferences, compare, fields_in
@@ -37,6 +36,7 @@ from kactors.api.patch.apply.managers import (
 )
 from kactors.api.patch.apply.merge import merge, without_fields
 from kactors.api.patch.apply.shapes import Shape
+from kactors.interpreter import classes
 
 BEFORE_FIRST_APPLY: Final = "before-first-apply"
 """The manager of fields whose owner is unknown when an object is first applied."""

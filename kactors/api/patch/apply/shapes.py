@@ -11,8 +11,8 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import classes
 from kactors.api.schema import Definition, Field, definition
+from kactors.interpreter import classes
 
 
 @classes.frozen(eq=False)

@@ -11,7 +11,6 @@ from typing import Final
 
 import attrs
 
-from kactors import platforms
 from kactors.bench.errors import BenchError
 from kactors.bench.meters.external import (
     REQUESTS_PER_SECOND,
@@ -21,7 +20,8 @@ from kactors.bench.meters.external import (
     last_lines,
 )
 from kactors.cluster.live.events import READY_AFTER
-from kactors.signals import uninterrupted
+from kactors.system import platforms
+from kactors.system.signals import uninterrupted
 
 _START_SECONDS: Final = 120.0
 _STOP_SECONDS: Final = 5.0

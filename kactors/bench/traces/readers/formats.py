@@ -28,7 +28,7 @@ from kactors.bench.traces.readers.mapping import (
     read_mappings,
 )
 from kactors.bench.traces.readers.sacct import is_sacct_header
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 
 _PLAIN: Final = Layout(title="CSV")
 #: No built-in layout without a header has more columns.

@@ -31,7 +31,7 @@ from kactors.bench.traces.readers.repeats import without_repeats
 from kactors.bench.traces.readers.spool import Spool
 from kactors.bench.traces.submissions import Entry, Submission
 from kactors.bench.traces.window import Window
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 
 _TURN: Final = 1024
 

@@ -9,8 +9,8 @@ from kactors.bench.notices import doubt
 from kactors.bench.traces.cells import GIB, is_in_bytes
 from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, RowCount, Trace
 from kactors.bench.traces.results.oversized_gangs import OversizedGangs
+from kactors.console.plain_text import counted
 from kactors.evidence.notice import Notice
-from kactors.plain_text import counted
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.requirements import requirements_of
 from kactors.scheduler.resources import Resources

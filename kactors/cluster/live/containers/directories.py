@@ -17,9 +17,9 @@ import attrs
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
 from kactors.cluster.live.containers.process import LogFile
+from kactors.console.safe_output import replace_file
 from kactors.node.pods.mounts import part_of_volume
 from kactors.node.runtime.cri import VolumeDir
-from kactors.safe_output import replace_file
 
 #: The directory that replaces the node's file system for hostPath volumes.
 _OF_NODE: Final = "host-path"

@@ -15,7 +15,6 @@ from typing import ClassVar, Final
 import attrs
 import trio  # noqa: TID251 - live-only module
 
-from kactors import platforms
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
 from kactors.cluster.live.containers.access import ProcessAccess
@@ -66,6 +65,7 @@ from kactors.node.runtime.cri import (
 from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.runtime import Host
 from kactors.runtime.live import LiveHost
+from kactors.system import platforms
 from kactors.transport.ca import CA_CERTIFICATE
 
 _LOGS: Final = "logs"

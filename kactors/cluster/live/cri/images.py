@@ -16,7 +16,6 @@ from typing import Final
 import attrs
 import trio  # noqa: TID251 - live-only module
 
-from kactors import platforms
 from kactors.api.objects import Object
 from kactors.cluster.live.cri.client import CriClient
 from kactors.cluster.live.cri.node_filesystem import CommandFailed, NodeFilesystem
@@ -24,6 +23,7 @@ from kactors.cluster.live.errors import LiveClusterError
 from kactors.etcd.grpc.messages import Message
 from kactors.images.names import full_reference
 from kactors.node.errors import ImagePullError
+from kactors.system import platforms
 from kactors.transport.grpc import GrpcError
 
 _IMPORTED: Final = "imported.json"

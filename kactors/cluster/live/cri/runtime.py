@@ -21,7 +21,6 @@ from typing import Final
 import attrs
 import trio  # noqa: TID251 - live-only module
 
-from kactors import platforms
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object
 from kactors.api.service_addresses import family_of
@@ -53,6 +52,7 @@ from kactors.node.runtime.cri import (
 )
 from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.runtime.live import LiveHost
+from kactors.system import platforms
 from kactors.transport.grpc import GrpcError
 
 _SANDBOX_SECONDS: Final = 240.0

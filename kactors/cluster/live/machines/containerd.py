@@ -8,7 +8,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from kactors import platforms
 from kactors.actors import Actor
 from kactors.cluster.live.cri.images import busybox_image
 from kactors.cluster.live.cri.runtime import CriRuntime
@@ -19,6 +18,7 @@ from kactors.cluster.live.network.policies import TABLE as POLICIES
 from kactors.cluster.live.network.policies import RulesRefused, apply_rules
 from kactors.cluster.live.network.service_rules import TABLE as SERVICES
 from kactors.node.machine import NodeMachine
+from kactors.system import platforms
 
 PAUSE: Final = "kactors.dev/pause:1"
 

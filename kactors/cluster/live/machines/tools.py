@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from kactors import platforms
 from kactors.cluster.live.errors import LiveClusterError
+from kactors.system import platforms
 
 #: Programs, and the package of Debian that has them.
 _SYSTEM: Final[Mapping[str, str]] = {

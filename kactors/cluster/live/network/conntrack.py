@@ -19,9 +19,9 @@ from typing import Final
 
 import attrs
 
-from kactors import platforms
 from kactors.api.service_addresses import IPV4, family_of
 from kactors.node.proxy.table import ANY_ADDRESS, ServiceTable
+from kactors.system import platforms
 
 _NETFILTER: Final = 12
 _GET, _DELETE = 0x101, 0x102

@@ -6,7 +6,6 @@ from typing import Any, Final
 
 import attrs
 
-from kactors import platforms
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
@@ -44,6 +43,7 @@ from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.programs.native.container import ContainerProcess
 from kactors.programs.native.disk import Sandbox
 from kactors.programs.native.mounts import Volume
+from kactors.system import platforms
 
 #: For containers that start before kube-proxy has read the Services.
 _API_VARIABLES: Final = {

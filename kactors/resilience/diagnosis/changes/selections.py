@@ -7,7 +7,7 @@ from typing import Final
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
-from kactors.plain_text import listed
+from kactors.console.plain_text import listed
 from kactors.resilience.diagnosis.changes.change import Change, NewAssumption, is_typo
 from kactors.resilience.inputs.backends import Backend
 from kactors.resilience.inputs.custom_resources import is_custom, title_of

@@ -14,8 +14,8 @@ from typing import Any, Final
 from kactors.api.manifest_folders import folder_contents
 from kactors.api.objects import Object, field
 from kactors.api.patch.merge_patch import apply_merge_patch
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops import kustomize, source_overrides
 from kactors.resilience.inputs.gitops.chart_sources import (
     git_path,

@@ -13,8 +13,8 @@ from typing import Final
 import attrs
 
 from kactors.api.objects import field
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops import kustomize
 from kactors.resilience.inputs.gitops.fields import Manifest
 from kactors.resilience.inputs.gitops.flux import BOOTSTRAP_SOURCE, Flux

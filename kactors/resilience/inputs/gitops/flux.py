@@ -13,8 +13,8 @@ import attrs
 
 from kactors.api.manifest_folders import folder_contents
 from kactors.api.objects import Object
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops import kustomize
 from kactors.resilience.inputs.gitops.chart_sources import (
     git_path,

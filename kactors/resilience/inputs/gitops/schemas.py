@@ -20,8 +20,8 @@ from kactors.api.errors import ApiError
 from kactors.api.field_errors import FieldErrorType
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.redaction import Redactor
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops.fields import Manifest
 from kactors.resilience.inputs.gitops.kustomize import included_by
 from kactors.resilience.inputs.gitops.repository import Repository, shortened

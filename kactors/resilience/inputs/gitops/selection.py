@@ -8,8 +8,9 @@ from typing import Final, NoReturn
 
 import attrs
 
+from kactors.console.plain_text import listed
+from kactors.console.safe_output import shell_command
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops import argo_cd, clusters, kustomize
 from kactors.resilience.inputs.gitops.chart_sources import prepared
 from kactors.resilience.inputs.gitops.fields import Manifest
@@ -33,7 +34,6 @@ from kactors.resilience.inputs.reading import (
     with_notes,
 )
 from kactors.resilience.terms import as_field
-from kactors.safe_output import shell_command
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
 from kactors.scenario.manifest_files import Source, chart_at, read_source

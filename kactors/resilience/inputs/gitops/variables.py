@@ -11,8 +11,8 @@ from zlib import crc32
 import attrs
 
 from kactors.api.objects import Object, field
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.gitops.fields import parse_map
 from kactors.resilience.terms import as_field

@@ -12,8 +12,8 @@ import attrs
 
 from kactors.api.objects import Object, field
 from kactors.api.redaction import Redactor
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
-from kactors.plain_text import listed
 from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map
 from kactors.resilience.inputs.gitops.repository import Repository
 from kactors.resilience.inputs.gitops.variables import is_encrypted, without_ciphertext

@@ -6,8 +6,8 @@ from pathlib import Path
 from traceback import TracebackException
 from typing import Any, Final
 
+from kactors.interpreter.source_files import is_standard
 from kactors.search.user_code import ADDRESS
-from kactors.source_files import is_standard
 
 _HARNESS: Final = Path(__file__).parents[2]
 #: Levels of nested objects that are shown; a message may refer to itself.

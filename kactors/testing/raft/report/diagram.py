@@ -13,7 +13,7 @@ from string import Template
 import attrs
 
 from kactors.checking.raft_view import MemberView, Role, Vote
-from kactors.html_page import BASE_STYLE, html_page
+from kactors.console.html_page import BASE_STYLE, html_page
 from kactors.testing.raft.adapters.protocol import Implementation
 from kactors.testing.raft.report.transcript import describe_view, transcript
 from kactors.testing.raft.simulation.recorder import RecordedStep, Recorder

@@ -6,10 +6,10 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.console.plain_text import counted
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
 from kactors.faults.injector import Counts
-from kactors.plain_text import counted
 from kactors.search.campaign import Campaign
 from kactors.search.overruns import in_time
 from kactors.search.runner import Runner

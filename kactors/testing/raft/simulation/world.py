@@ -13,12 +13,12 @@ from typing import Any, Final, Self
 from kactors.checking.raft_invariants import RaftCheck, RaftObserver, Violation
 from kactors.evidence.acceptance import NOTHING_ACCEPTED
 from kactors.evidence.notice import Notice
+from kactors.interpreter.source_files import is_standard
 from kactors.runtime.sim.timing import TimingName
 from kactors.runtime.statements import exception_fields
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.signatures import place_of
 from kactors.search.user_code import located
-from kactors.source_files import is_standard
 from kactors.testing.raft.adapters.descriptions import describe_exception
 from kactors.testing.raft.adapters.protocol import Implementation
 from kactors.testing.raft.checks.coverage import Coverage

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Final, Generic, TypeVar
 
-from kactors import classes
+from kactors.interpreter import classes
 
 EVERY: Final = ""
 """Stands for all addresses of a host, of both IP families."""

@@ -13,7 +13,7 @@ import pytest
 import trio  # noqa: TID251 - containers are live
 from click.testing import CliRunner
 
-from kactors.cli.up import up
+from kactors.cli.live_cluster.up import up
 from kactors.cluster.errors import InvalidTopology
 from kactors.cluster.live.cri.images import busybox_image
 from kactors.cluster.live.data_directory import DataDirectory

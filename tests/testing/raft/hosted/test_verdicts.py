@@ -3,7 +3,7 @@
 import pytest
 from click.testing import CliRunner
 
-from kactors.cli.raft import raft as raft_command
+from kactors.cli.protocols.raft import raft as raft_command
 from kactors.search.campaign import Campaign
 from kactors.search.runner import Runner
 from kactors.testing.raft import Calm, Inconclusive, Knobs, Schedule, Scope, hunt, run, survives

@@ -1,0 +1,1 @@
+"""The commands that run chaos scenarios, and that repeat, shrink and explain failures."""

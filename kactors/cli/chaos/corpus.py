@@ -1,0 +1,94 @@
+"""``kactors corpus``: checks that scenarios reveal planted bugs of Kubernetes and etcd."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import IO, Final
+
+import click
+
+from kactors.cli.common.detail import detail_option
+from kactors.cli.common.options import markdown_option
+from kactors.cli.common.planted_bugs import corpus_option, hunt_bugs, only_option
+from kactors.cli.common.scenarios import VIOLATED, broken_files_end
+from kactors.cli.common.searching import (
+    Search,
+    check_seeds,
+    search_options,
+    seeds_option,
+    shrink_option,
+)
+from kactors.console.search_options import MAX_TIME
+
+_SEEDS: Final = 20
+
+
+@click.command()
+@only_option
+@corpus_option("tests.corpus")
+@search_options(
+    None,
+    runs_text=f"those of {_SEEDS} seeds for each bug",
+    faults_text="those of each bug's scenario",
+    earlier={MAX_TIME: ["--time-limit"]},
+    has_verdict=False,
+)
+@seeds_option
+@shrink_option()
+@detail_option
+@markdown_option
+@click.pass_context
+def corpus(
+    context: click.Context,
+    only: tuple[str, ...],
+    seeds: Sequence[int] | None,
+    shrink: bool,
+    package: str,
+    detail: str | None,
+    markdown: IO[str] | None,
+    search: Search,
+) -> None:
+    """Check that scenarios reveal planted bugs of Kubernetes and etcd.
+
+    Each bug was found in a real cluster. It is planted in the code of kactors, and its scenario is
+    run with one seed after the other until the bug shows. That run is written to a replay file,
+    shrunk, replayed three times, and run once more without the bug, which must pass.
+
+    Run it from the root of a checkout: the bugs are defined beside the tests.
+
+    Examples:
+      kactors corpus --only k8s#24597
+      kactors corpus --runs 100 --json corpus.json
+      kactors corpus --no-shrink
+
+    Exit status:
+      0  all bugs were revealed
+      1  a bug was not revealed, or the campaign was interrupted
+      2  usage error, or a bug that does not fit the code
+    """
+    from kactors.faults.names import choose_faults
+    from kactors.operators import PATTERNS
+    from kactors.operators.planted_bugs import perturb_planted
+    from kactors.scenario.corpus.campaign import catch_bug, chosen_bugs, corpus_hunt
+    from kactors.scenario.corpus.planted_bugs import Limits
+    from kactors.scenario.storms.storm import storm_fault_names
+    from kactors.search.planted_bugs import check_all
+    from kactors.search.runner import Group
+
+    check_seeds(seeds, search)
+    seeds = tuple(seeds or range(search.seed, search.seed + (search.runs or _SEEDS)))
+    offered = dict.fromkeys((*storm_fault_names(), *PATTERNS))
+    limits = Limits(search.runs, choose_faults(search.faults, offered, "the corpus"))
+    with broken_files_end(context):
+        chosen = chosen_bugs(package, only)
+        check_all(chosen)
+        all_caught = hunt_bugs(
+            corpus_hunt(package, len(chosen), search.files),
+            search,
+            partial(catch_bug, perturb=perturb_planted, detail=detail, limits=limits),
+            [Group(bug.id, (package, bug.id, seeds, shrink), (0,)) for bug in chosen],
+            markdown,
+            options="" if (detail, limits) == (None, Limits()) else f"{detail} {limits}",
+        )
+    context.exit(0 if all_caught else VIOLATED)

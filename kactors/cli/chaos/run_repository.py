@@ -1,0 +1,75 @@
+"""``kactors run ROOT --all``: checks the applications of a repository."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from kactors.cli.common.output import echo, prints_text
+from kactors.cli.common.progress import StatusLine
+from kactors.cli.common.scenarios import BROKEN
+from kactors.cli.common.shared_options import refuse_given
+from kactors.errors import KactorsError
+from kactors.interpreter.garbage import loading_modules
+from kactors.search.limits import Limits
+from kactors.system.signals import interrupts
+
+if TYPE_CHECKING:
+    from kactors.evidence.acceptance import Acceptance
+    from kactors.resilience.report.result import Result
+
+_OF_ONE_RELEASE: Final = (
+    "values", "settings", "previous_values", "previous_settings", "release", "patches",
+    "write_events", "report",
+)  # fmt: skip
+
+
+def run_repository(context: click.Context, root: Path, acceptance: Acceptance) -> int:
+    """Check a repository with the options of the command; return the exit status."""
+    refuse_given(_OF_ONE_RELEASE, "is for a single application: leave it out, or leave out --all.")
+    limits = Limits()
+    limits.limit(context.params["max_time"])
+    with loading_modules():
+        from kactors.resilience.command import BadOptions
+        from kactors.resilience.report.text import finding_lines, table_lines
+        from kactors.resilience.repository import summary
+        from kactors.resilience.repository.survey import Survey
+        from kactors.search.overruns import killed_if_stuck
+
+    options, is_shown = context.params | {"acceptance": acceptance}, prints_text()
+
+    def look(progress: str) -> bool:
+        """Display the progress; return whether the check has to end."""
+        line.show(progress)
+        return interrupted() or limits.is_late()
+
+    def show(result: Result) -> None:
+        """Print the result of one application."""
+        if is_shown:
+            line.clear()
+            echo("\n".join((*table_lines(result), *finding_lines(result), "")))
+
+    survey = Survey(root, options, look, show)
+    try:
+        with (
+            killed_if_stuck(limits),
+            interrupts() as interrupted,
+            StatusLine() as line,
+            limits.enforced(),
+        ):
+            survey.run()
+    except KeyboardInterrupt:  # also the time limit
+        pass
+    except BadOptions as problem:
+        raise click.UsageError(str(problem)) from None
+    except KactorsError as problem:
+        echo(f"Error: {problem}", err=True)
+        return BROKEN
+    with interrupts():  # the verdict stands, so its reports are finished
+        outcome = survey.outcome(out_of_time=limits.is_late())
+        summary.write_files(outcome, options)
+        if is_shown:
+            echo("\n".join(summary.lines(outcome)))
+    return outcome.judgement.exit_status

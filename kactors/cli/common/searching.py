@@ -1,0 +1,331 @@
+"""The part that all search commands share: their options, and the files of their results."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import wraps
+from math import inf
+from pathlib import Path
+from typing import IO, TYPE_CHECKING, Any, Final, NoReturn, TypeVar
+
+import attrs
+import click
+
+from kactors.cli.common.options import json_option, strict_option
+from kactors.cli.common.output import echo, prints_text
+from kactors.cli.common.progress import Terminal
+from kactors.cli.common.shared_options import (
+    accept_options,
+    fault_option,
+    is_given,
+    junit_option,
+    max_time_option,
+    replays_option,
+    report_option,
+    shared_option,
+    spelling_of,
+    warn_given,
+)
+from kactors.console.safe_output import printable, write_baseline, write_json, write_text
+from kactors.console.search_options import JOBS, RESUME, RUNS, SEED, SearchOption
+from kactors.errors import KactorsError
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
+from kactors.search.cpu_limit import EndlessLoop
+from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
+from kactors.search.failure_files import FailureFiles
+from kactors.search.limits import BUDGET_GRACE_S, TimeUp
+from kactors.search.overruns import cut_off_text, killed_if_stuck
+from kactors.search.runner import Runner
+from kactors.system import platforms
+from kactors.system.signals import interrupts
+
+if TYPE_CHECKING:
+    from kactors.evidence.verdict import Judgement
+    from kactors.search.campaign import Campaign
+
+CommandT = TypeVar("CommandT", bound=Callable[..., Any])
+
+_ENGINE: Final = "kactors.engine"
+
+
+@attrs.define(kw_only=True)
+class Search:
+    """The values of the shared options of a command, which have the names of the attributes.
+
+    Attributes:
+        runner: makes the runs within these limits.
+        files: saves the failures.
+    """
+
+    runs: int | None = None
+    seed: int = 0
+    max_time: float | None = None
+    faults: tuple[str, ...] = ()
+    jobs: Workers = 1
+    replays: Path = Path("replays")
+    resume: Path | None = None
+    json_file: IO[str] | None = None
+    junit: IO[str] | None = None
+    report: IO[str] | None = None
+    strict: bool = False
+    acceptance: Acceptance = attrs.field(factory=Acceptance)
+    runner: Runner = attrs.field(init=False)
+    files: FailureFiles = attrs.field(init=False)
+    _has_written: bool = attrs.field(default=False, init=False)
+
+    def __attrs_post_init__(self) -> None:
+        self.runner = Runner(
+            jobs=self.jobs,
+            resume=self.resume,
+            strict=self.strict,
+            acceptance=self.acceptance,
+            display=Terminal(),
+        )
+        self.runner.limit(self.max_time)
+        self.files = FailureFiles(self.replays)
+
+    @property
+    def runs_wanted(self) -> int | None:
+        """The number of runs; None if only the time is limited."""
+        return self.runs if self.max_time is None or is_given("runs") else None
+
+    @interrupts()  # the work is done, so a first Ctrl-C would only lose its result
+    def write(
+        self, campaign: Campaign, body: Any, text: str, judgement: Judgement | None = None
+    ) -> None:
+        """Write the result in all requested formats.
+
+        Args:
+            body: the object for JSON.
+            text: the result for people; may be empty.
+            judgement: the verdict, which is added to every format but the text.
+        """
+        self._has_written = True
+        write_json(body if judgement is None else body | judgement.as_json(), self.json_file)
+        if self.junit is not None:
+            from kactors.search.junit import as_junit
+
+            command = click.get_current_context().command_path
+            write_text(as_junit(campaign, command, judgement), self.junit)
+        if self.report is not None:
+            from kactors.scenario.report import draw_campaign
+
+            write_text(draw_campaign(campaign, self.runner.wall_s, judgement), self.report)
+        if text and prints_text():
+            echo(text)
+
+    @contextmanager
+    def guarded(self) -> Iterator[None]:
+        """Return the context of a command's work, which keeps its results however it is ended."""
+        with search_errors(), killed_if_stuck(self.runner):
+            try:
+                yield
+            except KeyboardInterrupt as problem:
+                campaign = self.runner.campaign
+                if isinstance(problem, TimeUp) or (campaign and campaign.runs):
+                    self.end_early(problem)
+                raise
+            except EndlessLoop as problem:
+                if self.runner.campaign and self.runner.campaign.new_failures:
+                    self.end_early(problem)
+                raise
+
+    def end_early(self, problem: BaseException, activity: str = "the command") -> NoReturn:
+        """End a command that a limit or Ctrl-C has cut off outside its runs, as in an import."""
+        from kactors.search.campaign import Campaign
+        from kactors.search.subject_hunt import failures_text
+
+        runner = self.runner
+        campaign = runner.campaign or Campaign()
+        campaign.complete = False
+        if isinstance(problem, TimeUp):
+            runner.cut_off.append(cut_off_text(activity, problem))
+        elif isinstance(problem, EndlessLoop):
+            echo(f"Error: {problem}", err=True)
+        elif isinstance(problem, KeyboardInterrupt):
+            runner.interrupted = True
+        else:  # a process that prepares the runs has died
+            runner.skipped.append(Notice("runs-lost", str(problem)))
+        judgement = runner.judge(campaign)
+        if not self._has_written:  # a pipe gets one document
+            lines = (judgement.headline, *judgement.warning_lines(), *judgement.findings)
+            text = "\n".join(lines) + failures_text(campaign)
+            baseline = click.get_current_context().params.get("baseline")
+            body = (campaign.as_json(runner.wall_s) if campaign.runs else {}) | judgement.as_json()
+            lack = "the command was ended early" if campaign.runs else "no run was made"
+            write_baseline(body, self.json_file, baseline, lack=lack)
+            attrs.evolve(self, json_file=None).write(campaign, {}, "", judgement)
+            echo(text, err=not prints_text())
+        raise click.exceptions.Exit(judgement.exit_status)
+
+
+def end_without_result(
+    context: click.Context, problem: BaseException, activity: str = "the command"
+) -> NoReturn:
+    """End any command that has no run to report; see `Search.end_early`."""
+    options = context.params
+    search = Search(json_file=options.get("json_file"), junit=options.get("junit"))
+    search.end_early(problem, activity)
+
+
+def _keep_earlier_meaning(search: Search, *, zero_budget_is_no_limit: bool) -> None:
+    """Let the runs that are under way finish after a limit that has one of its earlier names."""
+    spellings = {spelling_of("max_time"), spelling_of("max_cpu_time")}
+    if spellings & {"--budget", "--time-limit", "--cpu-budget"}:
+        search.runner.grace_s = BUDGET_GRACE_S
+    if zero_budget_is_no_limit and "--budget" in spellings and not search.max_time:
+        search.runner.until = inf
+
+
+def _parse_engine(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
+    if value is None:
+        return
+    try:
+        context.meta[_ENGINE] = DaskWorkers.at(value)
+    except EngineError as problem:
+        raise click.BadParameter(str(problem), context, parameter) from None
+
+
+def _workers(context: click.Context, _parameter: click.Parameter, jobs: int) -> Workers:
+    workers: Workers = context.meta.get(_ENGINE, jobs)
+    return workers
+
+
+def search_options(
+    runs: int | None,
+    *,
+    runs_text: str = "",
+    faults_text: str = "all",
+    earlier: Mapping[SearchOption, Sequence[str]] | None = None,
+    has_verdict: bool = True,
+    has_engine: bool = True,
+    zero_budget_is_no_limit: bool = False,
+) -> Callable[[CommandT], CommandT]:
+    """Return the options of every search, which the command receives as ``search``.
+
+    Args:
+        runs: the default of ``--runs``; None for no limit.
+        runs_text, faults_text: describe the defaults in the help.
+        earlier: the spellings that the command has had for these options.
+        has_verdict: whether to offer ``--strict`` and ``--accept``.
+        has_engine: whether to show ``--engine``; otherwise the command has to refuse it.
+        zero_budget_is_no_limit: whether the earlier spelling ``--budget 0`` has had that meaning.
+    """
+    spellings = {option.name: names for option, names in (earlier or {}).items()}
+    options: list[Callable[[Any], Any]] = [
+        shared_option(
+            RUNS,
+            default=runs,
+            default_text=runs_text or f"{runs}, or as many as --max-time allows",
+            earlier=spellings.get("runs", ()),
+        ),
+        shared_option(SEED, default=0),
+        max_time_option(earlier=spellings.get("max-time", ())),
+        fault_option(default_text=faults_text, earlier=spellings.get("fault", ())),
+        shared_option(
+            JOBS, "-j", default=platforms.usable_cores, default_text="one for each core",
+            callback=_workers,
+        ),
+        click.option(
+            "--engine", metavar="dask://HOST:PORT", callback=_parse_engine, is_eager=True,
+            expose_value=False, hidden=not has_engine,
+            help="Run on the workers of this Dask cluster instead of local processes.",
+        ),
+        replays_option, shared_option(RESUME), report_option, junit_option, json_option,
+    ]  # fmt: skip
+    if has_verdict:
+        options += [strict_option, accept_options]
+
+    def add_options(command: CommandT) -> CommandT:
+        @wraps(command)
+        def call(*arguments: Any, **values: Any) -> Any:
+            names = [field.name for field in attrs.fields(Search) if field.name in values]
+            search = Search(**{name: values.pop(name) for name in names})
+            _keep_earlier_meaning(search, zero_budget_is_no_limit=zero_budget_is_no_limit)
+            if not isinstance(search.jobs, int):
+                warn_given(["jobs"], "with --engine, whose workers have their own numbers of cores")
+            with search.guarded():
+                return command(*arguments, search=search, **values)
+
+        decorated: Any = call
+        for option in reversed(options):
+            decorated = option(decorated)
+        return decorated  # type: ignore[no-any-return]  # the command, with more options
+
+    return add_options
+
+
+@contextmanager
+def search_errors() -> Iterator[None]:
+    """End the command with a message if the engine refuses an option, or a run never ends."""
+    try:
+        yield
+    except EOFError as problem:  # which click would take for Ctrl-D, and print only "Aborted!"
+        raise RuntimeError(f"the code under test has raised {problem!r}") from problem
+    except KactorsError as problem:
+        # Imported only now, because some take long, and the help should not wait for them.
+        from kactors.faults.names import UnknownFault
+        from kactors.search.journal import JournalError
+
+        if isinstance(problem, UnknownFault):
+            raise click.UsageError(f"--fault: {printable(str(problem))}") from None
+        if isinstance(problem, JournalError):
+            echo(f"Error: {problem}", err=True)
+            raise click.exceptions.Exit(2) from None
+        if isinstance(problem, EngineError | EndlessLoop):
+            raise click.ClickException(str(problem)) from None
+        raise
+
+
+def shrink_option(default: bool | None = True, text: str = "") -> Callable[[CommandT], CommandT]:
+    """Return the option ``--shrink``; a text describes a default that depends on the subject."""
+    shown = text or ("shrink" if default else "no-shrink")
+    return click.option(
+        "--shrink/--no-shrink",
+        default=default,
+        help=f"Shrink a failure to the faults that it needs.  [default: {shown}]",
+    )
+
+
+#: ``keep_going`` of the hunts that otherwise end at their first failure.
+all_failures_option: Final = click.option(
+    "--keep-going",
+    is_flag=True,
+    help="Continue after the first failing run, and report each different failure.",
+)
+
+
+def _parse_seeds(context: click.Context, parameter: click.Parameter, value: str | None) -> Any:
+    """Parse ``A:B``; a single number is the earlier spelling of ``--runs``."""
+    if value is None:
+        return None
+    first, colon, end = value.partition(":")
+    if first.isdecimal() and end.isdecimal() and int(first) < int(end):
+        return range(int(first), int(end))
+    if first.isdecimal() and not colon and int(first):
+        from kactors.scenario.campaigns.seed_runs import spread_seeds
+
+        return spread_seeds(int(first))
+    raise click.BadParameter(
+        f"{value!r} is not a range A:B with A below B, such as 0:100", context, parameter
+    )
+
+
+#: ``seeds``: a sequence of integers, or None.
+seeds_option: Final = click.option(
+    "--seeds",
+    callback=_parse_seeds,
+    metavar="A:B",
+    help="Run exactly the seeds from A up to, but not including, B, instead of --runs and --seed.",
+)
+
+
+def check_seeds(seeds: Sequence[int] | None, search: Search) -> None:
+    """End the command if ``--seeds`` contradicts ``--runs`` or ``--seed``."""
+    if seeds is None:
+        return
+    for name, value in (("runs", len(seeds)), ("seed", seeds[0])):
+        if is_given(name) and getattr(search, name) != value:
+            raise click.UsageError(f"--seeds and --{name} contradict each other: give one of them")

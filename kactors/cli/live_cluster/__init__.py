@@ -1,0 +1,1 @@
+"""The commands that start a live cluster and work with it."""

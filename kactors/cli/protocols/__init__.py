@@ -1,0 +1,1 @@
+"""The commands that test Raft, replicated stores and other protocols."""

@@ -1,0 +1,232 @@
+"""``kactors store``: tests a replicated store under random faults."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import IO, TYPE_CHECKING, Final
+
+import attrs
+import click
+
+from kactors.cli.common.output import OutputPath
+from kactors.cli.common.progress import progress
+from kactors.cli.common.searching import Search, all_failures_option, search_options, shrink_option
+from kactors.cli.common.shared_options import warn_given
+from kactors.console.safe_output import warn_unwritten, write_text
+from kactors.console.search_options import MAX_TIME, RUNS
+
+if TYPE_CHECKING:
+    from kactors.evidence.verdict import Judgement
+    from kactors.search.campaign import Campaign
+    from kactors.search.run_summary import Run
+    from kactors.search.runner import Runner
+    from kactors.search.subject_hunt import SubjectHunt
+    from kactors.testing.stores.run import StoreOutcome
+
+_TIME_UP: Final = "the time limit came before the run had ended"
+_INTERRUPTED: Final = "the command was interrupted before the run had ended"
+
+
+@click.command()
+@click.argument("name", metavar="STORE")
+@search_options(
+    50,
+    faults_text="the store's own list",
+    earlier={RUNS: ["--schedules"], MAX_TIME: ["--time-limit"]},
+)
+@shrink_option()
+@all_failures_option
+@click.option(  # the earlier form of `kactors replay FILE`
+    "--replay", type=click.Path(exists=True, dir_okay=False, path_type=Path), hidden=True
+)
+@click.option(
+    "--schedule",
+    "number",
+    type=click.IntRange(min=0),
+    metavar="NUMBER",
+    help="Run only the schedule with this number, counted from 0. A failure is not shrunk.",
+)
+@click.option("--no-faults", is_flag=True, help="Run one schedule without its faults.")
+@click.option(
+    "--operation",
+    "operations",
+    multiple=True,
+    metavar="NAME",
+    help="Use only this one of the store's operations, such as transfer. Can be repeated.",
+)
+@click.option(
+    "--history",
+    type=OutputPath(),
+    metavar="FILE",
+    help="Write the history of the failing or only run, or else of schedule 0, to FILE as "
+    "JSON lines for `kactors check`.",
+)
+@click.option(
+    "--logs", is_flag=True, help="Print more of each member's output in a failing or single run."
+)
+@click.pass_context
+def store(
+    context: click.Context,
+    name: str,
+    search: Search,
+    replay: Path | None,
+    number: int | None,
+    operations: tuple[str, ...],
+    history: IO[str] | None,
+    *,
+    no_faults: bool,
+    shrink: bool,
+    keep_going: bool,
+    logs: bool,
+) -> None:
+    """Test a replicated store in any language with random faults.
+
+    STORE is a Python file with the commands of the members and a client (FILE.py, FILE.py:NAME or
+    module:NAME), or one of etcd, etcd-serializable and redis-sentinel, which have to be installed.
+    The unmodified members run in virtual time, with reboots, power losses of one member or all,
+    stopped processes, partitions, slow links and wrong clocks, most of them aimed at the leader.
+    The faults are scaled to the time that the store needs to start and to fail over. The responses
+    to clients have to be linearizable, or to meet the weaker guarantee that the file names.
+
+    A failure is saved in --replays at once, and then shrunk. Ctrl-C ends the hunt and reports the
+    runs so far.
+
+    Examples:
+      kactors store my_store.py
+      kactors store redis-sentinel --runs 100
+      kactors store my_store.py --fault stop --fault bit-rot --operation snapshot
+      kactors store my_store.py --no-faults --history history.jsonl --logs
+
+    Exit status:
+      0  every run passed
+      1  a run failed
+      2  usage error, a store that does not start, or a hunt in a store that does not work
+         without faults
+      3  inconclusive: too few requests were answered, no write followed a kind of fault, the
+         store never failed over, a history was too hard to check, runs are missing, or the hunt
+         was interrupted
+    """
+    from kactors.search.limits import TimeUp
+    from kactors.search.subject_hunt import SubjectHunt, failures_text, untested_faults
+    from kactors.testing.stores import StoreError, report
+    from kactors.testing.stores.source import StoreSource
+
+    if replay is not None and number is not None:
+        raise click.UsageError("--replay and --schedule both name a schedule: give one of them")
+    is_hunt = replay is None and number is None and not no_faults
+    accepted = tuple(rule.value for rule in search.acceptance.rules)
+    source = StoreSource(name, search.faults, operations, accepted)
+    try:
+        if replay is None and not no_faults:
+            with (
+                search.runner.enforced(),
+                progress("measuring how the store starts and fails over"),
+            ):
+                source = source.measured()
+        hunt = SubjectHunt(
+            source=source,
+            runner=search.runner, files=search.files, seed=search.seed, shrinks=shrink,
+            keep_going=keep_going and is_hunt,
+        )  # fmt: skip
+        if is_hunt:
+            campaign, outcome, judgement = _hunt(
+                hunt, search.runs_wanted, needs_outcome=history is not None
+            )
+        else:
+            campaign, outcome = _run_one(hunt, replay, number or 0, no_faults=no_faults)
+            left_out = report.other_workloads(outcome) if replay is None else []
+            judgement = search.runner.judge(campaign, [*untested_faults(campaign), *left_out])
+    except StoreError as problem:
+        raise click.UsageError(str(problem)) from problem
+    except KeyboardInterrupt as problem:
+        _write_history(history, None, _TIME_UP if isinstance(problem, TimeUp) else _INTERRUPTED)
+        raise
+    _write_history(history, outcome, _why_unfinished(search.runner))
+    if no_faults and replay is None and outcome is not None and outcome.kind == "start":
+        text = f"the store does not work without faults: {outcome.violation}"
+        raise click.UsageError("\n".join((text, *report.log_lines(outcome, whole=logs))))
+    failed = outcome if outcome is not None and outcome.new_findings else None
+    body = report.as_json(
+        campaign, failed, search.runner.wall_s, is_hunt=is_hunt, measurements=source.measurements
+    )
+    shown = report.log_lines(outcome, whole=logs) if outcome and (logs or failed) else []
+    text = "\n".join((report.as_text(body, failed, judgement), *shown)) + failures_text(campaign)
+    search.write(campaign, body, text, judgement)
+    context.exit(judgement.exit_status)
+
+
+def _write_history(file: IO[str] | None, outcome: StoreOutcome | None, why_not: str) -> None:
+    """Write the history of a run if it is wanted; without a run, say why the file is unchanged."""
+    from kactors.testing.stores.report import history_text
+
+    if file is None:
+        return
+    if outcome is None:
+        warn_unwritten(file.name, f"there is no history, because {why_not}")
+    else:
+        write_text(history_text(outcome), file)
+
+
+def _why_unfinished(runner: Runner) -> str:
+    if runner.interrupted:
+        return _INTERRUPTED
+    return _TIME_UP if runner.out_of_time else "the process of the run has died"
+
+
+def _hunt(
+    hunt: SubjectHunt, runs: int | None, *, needs_outcome: bool
+) -> tuple[Campaign, StoreOutcome | None, Judgement]:
+    """Return the runs, the outcome of the failure or else of schedule 0, and the verdict."""
+    from kactors.search.overruns import in_time
+    from kactors.search.subject_hunt import untested_faults
+    from kactors.testing.stores.calibration import run_without_faults
+    from kactors.testing.stores.report import hunt_evidence
+    from kactors.testing.stores.run import StoreSubject
+
+    subject = hunt.subject
+    assert isinstance(subject, StoreSubject), "its source is a store"
+    with hunt.runner.enforced(), progress("running the store without faults"):
+        check = run_without_faults(subject.store, subject.accepted)
+    runner = hunt.runner
+    first_runs: list[Run] = []
+
+    def keep_first(run: Run) -> None:
+        if run.seed == 0:
+            first_runs.append(run)
+
+    hunt.on_run = keep_first
+    campaign, failed = hunt.run(runs)
+    for finding in check.new_findings:
+        text = f"the store does not work without faults: {finding.with_id}"
+        if failed is None:
+            raise click.UsageError(text)
+        if hunt.keep_going and all(finding.id != other.id for other in campaign.findings):
+            runner.display.say(f"Also, {text}")
+    outcome = None if failed is None else failed.outcome
+    if outcome is None and needs_outcome and first_runs:
+        outcome = first_runs[0].outcome
+        if outcome is None and not runner.interrupted:  # a journal has no outcomes
+            with in_time(runner, "the run for --history"):
+                outcome = subject.run(subject.draw(hunt.seed, 0))
+    campaign.passed_over += check.findings if hunt.keep_going else check.accepted_findings
+    evidence = hunt_evidence(subject.store, campaign, subject.measurements)
+    return campaign, outcome, runner.judge(campaign, untested_faults(campaign), evidence)
+
+
+def _run_one(
+    hunt: SubjectHunt, file: Path | None, number: int, *, no_faults: bool
+) -> tuple[Campaign, StoreOutcome]:
+    """Run the schedule of a file, or that of a number."""
+    from kactors.faults import FaultPlan
+    from kactors.testing.stores.run import Schedule
+    from kactors.wire.documents import decoded
+
+    warn_given(["runs", "jobs", "engine", "resume", "shrink", "keep_going"], "on a single run")
+    if no_faults:
+        warn_given(["faults"], "with --no-faults")
+    schedule = hunt.subject.draw(hunt.seed, number)
+    if file is not None:
+        warn_given(["seed", "faults"], "with --replay, whose file has the schedule")
+        saved = Schedule.from_json(decoded(file.read_bytes(), lenient=True))
+        schedule = hunt.subject.accepting(saved, schedule.accepted)
+    return hunt.run_one(attrs.evolve(schedule, plan=FaultPlan()) if no_faults else schedule)

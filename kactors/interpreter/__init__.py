@@ -1,0 +1,1 @@
+"""How kactors uses Python itself: imports, classes, source files and the garbage collector."""

@@ -1,0 +1,1 @@
+"""The part of a campaign that injects faults into the runs of an operator."""

@@ -1,0 +1,1 @@
+"""Reads an operator's repository, and derives its installation and its workloads."""

@@ -1,0 +1,1 @@
+"""The findings of a campaign, their acceptance and their report."""

@@ -1,0 +1,98 @@
+"""The further ways to accept the findings of a campaign: ``[NAME:]CAUSE``, and a baseline."""
+
+import json
+from collections.abc import Sequence
+from itertools import chain, takewhile
+from pathlib import Path
+from typing import Final
+
+import attrs
+
+from kactors.evidence.acceptance import Acceptance, Kind, Rule
+from kactors.evidence.notice import Notice
+from kactors.operators.faults.plans import PATTERNS
+from kactors.operators.results.findings import Found, Perturbation, Sighting
+from kactors.resilience.accept_rules import named_causes
+from kactors.scenario.errors import InvalidScenario
+
+_NOT_CHECKED: Final = (
+    "some runs could not be checked beyond a known or accepted finding, or a limit came first, so "
+    "it may hide other damage; to go past a finding of the baseline, accept its id both when you "
+    "write the baseline and when you use it"
+)
+
+#: The sightings of each finding in the file of ``--baseline``.
+KnownFindings = Sequence[frozenset[Sighting]]
+
+
+@attrs.frozen
+class _CauseRule(Rule):
+    """A rule that also reads its value as a kind of fault, in one workload or in all."""
+
+    def matches(self, notice: Notice, kind: Kind) -> bool:
+        name, _, cause = map(str.strip, self.value.rpartition(":"))
+        is_cause = kind == "finding" and notice.fields["fault"] == cause
+        if is_cause and name in {"", notice.fields["workload"]}:
+            return True
+        return super().matches(notice, kind)
+
+
+def with_causes(acceptance: Acceptance) -> Acceptance:
+    """Return an acceptance that also understands ``[NAME:]CAUSE``; refuse a misspelt cause."""
+    named_causes(acceptance, (*PATTERNS, "none"))  # "none" is that of a failure without faults
+    return Acceptance(tuple(_CauseRule(rule.value, rule.origin) for rule in acceptance.rules))
+
+
+def marked(result: Perturbation, acceptance: Acceptance, baseline: KnownFindings) -> Perturbation:
+    """Return a result in which the known and the accepted findings are marked."""
+    findings = []
+    for finding in result.found:
+        # Runs with similar damage are merged, so a new bug may be a part of an old finding.
+        known = _known_part(finding, result.found, baseline)
+        new = [finding.notice_of(one) for one in finding.sightings - known]
+        is_accepted = bool(new) and all(map(acceptance.accepts, new))
+        findings.append(attrs.evolve(finding, known=known, is_accepted=is_accepted))
+    warnings = result.warnings
+    if any(not one.fails and one.may_hide_failure(one.ended, acceptance) for one in findings):
+        warnings += (Notice("check-incomplete", _NOT_CHECKED, check="end state"),)
+    return attrs.evolve(result, found=tuple(findings), warnings=warnings)
+
+
+def _known_part(
+    finding: Found, findings: Sequence[Found], baseline: KnownFindings
+) -> frozenset[Sighting]:
+    """Return those sightings of one of a campaign's findings that the baseline has."""
+    everything = frozenset(chain(*baseline))
+    # The panics of one function have one damage, so each needs its own known finding. These go
+    # first to the panics that show where the baseline has seen one, and then to the lower lines.
+    panics = sorted(
+        (one for one in findings if one.evidence.is_panic and finding.evidence.is_panic),
+        key=lambda one: (one.sightings.isdisjoint(everything), one.evidence.line_order),
+    )
+    served = [one.sightings for one in takewhile(lambda one: one is not finding, panics)]
+
+    def count(groups: KnownFindings, damage: str) -> int:
+        return sum(any(one.damage == damage for one in group) for group in groups)
+
+    def is_known(own: Sighting) -> bool:
+        # As in `Found.shares_setting`: another pattern in another workload is another bug.
+        return count(served, own.damage) < count(baseline, own.damage) and any(
+            one.damage == own.damage
+            and (one.workload == own.workload or one.pattern == own.pattern)
+            for one in everything
+        )
+
+    return frozenset(filter(is_known, finding.sightings))
+
+
+def sightings_in(file: Path) -> KnownFindings:
+    """Read a baseline; raise `InvalidScenario` if it is another file."""
+    try:
+        document = json.loads(file.read_bytes())
+        failures, _ = document["failures"], document["patterns"]  # other commands have no patterns
+        return [frozenset(Sighting(**one) for one in entry["sightings"]) for entry in failures]
+    except (ValueError, TypeError, KeyError, RecursionError):
+        raise InvalidScenario(
+            f"{file} is not a result of `kactors perturb --json FILE` of this version: write it "
+            "again with that command"
+        ) from None

@@ -1,0 +1,1 @@
+"""Runs an operator in a simulated cluster, and records what it does."""
