@@ -62,15 +62,25 @@ _BODIES: Final = (
     b'{"kind":"Pod","apiVersion":"v1"}', b'{"metadata":7}', b"k8s\x00\xff\xff", b"a: &a [*a]",
 )  # fmt: skip
 _TYPES: Final = (
-    "application/json", "application/yaml", "application/vnd.kubernetes.protobuf", "text/html",
-    "application/apply-patch+yaml", "application/json-patch+json", "",
-)  # fmt: skip
+    "application/json",
+    "application/yaml",
+    "application/vnd.kubernetes.protobuf",
+    "text/html",
+    "application/apply-patch+yaml",
+    "application/json-patch+json",
+    "",
+)
 _BROKEN: Final = (
-    b"", b"\r\n\r\n\r\n", b"GET\r\n\r\n", b"\x16\x03\x01\x02\x00", b"PRI * HTTP/2.0\r\n\r\nSM\r\n",
+    b"",
+    b"\r\n\r\n\r\n",
+    b"GET\r\n\r\n",
+    b"\x16\x03\x01\x02\x00",
+    b"PRI * HTTP/2.0\r\n\r\nSM\r\n",
     b"GET / HTTP/1.1\r\ncontent-length: -1\r\n\r\n",
     b"POST / HTTP/1.1\r\ntransfer-encoding: chunked\r\n\r\nzz\r\n",
-    b"GET / HTTP/1.1\r\n: x\r\n\r\n", b"GET / HTTP/9.9\r\n\r\n",
-)  # fmt: skip
+    b"GET / HTTP/1.1\r\n: x\r\n\r\n",
+    b"GET / HTTP/9.9\r\n\r\n",
+)
 _UPGRADE: Final = (
     b"GET /api/v1/namespaces/default/pods/x/exec?command=a HTTP/1.1\r\nhost: a\r\n"
     b"connection: Upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n"

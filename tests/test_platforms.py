@@ -12,10 +12,10 @@ import pytest
 
 from kactors.system import platforms
 
-PACKAGE = Path(platforms.__file__).parent
+PACKAGE = Path(platforms.__file__).parents[1]
 #: These run executables or real containers, or describe the inside of a container.
 NEED_LINUX = re.compile(
-    r"platforms\.py|programs/native/|node/runtime/programs/"
+    r"system/platforms\.py|programs/native/|node/runtime/programs/"
     r"|cluster/live/(containers|cri|machines|network)/"
 )
 DEPENDS_ON_PLATFORM = re.compile(
@@ -29,7 +29,7 @@ def test_only_one_module_depends_on_the_platform():
     sources = {str(path.relative_to(PACKAGE)): path.read_text() for path in PACKAGE.rglob("*.py")}
     dependent = [name for name, text in sources.items() if DEPENDS_ON_PLATFORM.search(text)]
 
-    assert "platforms.py" in dependent
+    assert "system/platforms.py" in dependent
     assert [name for name in dependent if not NEED_LINUX.match(name)] == []
 
 

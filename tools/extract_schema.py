@@ -33,8 +33,12 @@ from kactors.api.resource import VERBS
 OPTIONS: Final = ("meta.v1.DeleteOptions", "meta.v1.Status", "meta.v1.ListMeta")
 """What no resource reaches."""
 OUTPUT: Final = Path(__file__).parent.parent / "kactors" / "api" / "schema"
-PREFIXES = ("io.k8s.api.", "io.k8s.apimachinery.pkg.apis.", "io.k8s.kube-aggregator.pkg.apis.",
-            "io.k8s.apiextensions-apiserver.pkg.apis.")  # fmt: skip
+PREFIXES = (
+    "io.k8s.api.",
+    "io.k8s.apimachinery.pkg.apis.",
+    "io.k8s.kube-aggregator.pkg.apis.",
+    "io.k8s.apiextensions-apiserver.pkg.apis.",
+)
 SCALARS = {
     "api.resource.Quantity": "q", "meta.v1.Time": "t", "meta.v1.MicroTime": "u",
     "util.intstr.IntOrString": "x", "meta.v1.FieldsV1": "*", "runtime.RawExtension": "*",
@@ -195,8 +199,10 @@ def describe(by_name: dict[str, Any], names: dict[str, Any]) -> dict[str, Any]:
 
 def write(name: str, table: dict[str, Any]) -> None:
     """Write an extract, an entry a line."""
-    lines = (f"{json.dumps(key)}: {json.dumps(row, separators=(',', ':'), sort_keys=True)}"
-             for key, row in table.items())  # fmt: skip
+    lines = (
+        f"{json.dumps(key)}: {json.dumps(row, separators=(',', ':'), sort_keys=True)}"
+        for key, row in table.items()
+    )
     (OUTPUT / name).write_text("{\n" + ",\n".join(lines) + "\n}\n")
 
 

@@ -108,16 +108,26 @@ def _start_api(plane: ControlPlane) -> None:
     (plane.folder / "key").write_bytes(key)
     (plane.folder / "tokens").write_text(f"{_TOKEN},admin,1,system:masters\n")
     with plane.measured("the start", 1):
-        plane.start("etcd", "--listen-client-urls=http://127.0.0.1:2379",
-                    "--advertise-client-urls=http://127.0.0.1:2379")  # fmt: skip
         plane.start(
-            "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1",
-            "--advertise-address=10.0.0.1", "--endpoint-reconciler-type=none", "--cert-dir=.",
-            "--token-auth-file=tokens", "--authorization-mode=RBAC",
-            "--service-account-key-file=key", "--service-account-signing-key-file=key",
-            "--service-account-issuer=measure", "--service-cluster-ip-range=10.96.0.0/16",
+            "etcd",
+            "--listen-client-urls=http://127.0.0.1:2379",
+            "--advertise-client-urls=http://127.0.0.1:2379",
+        )
+        plane.start(
+            "kube-apiserver",
+            "--etcd-servers=http://127.0.0.1:2379",
+            "--bind-address=127.0.0.1",
+            "--advertise-address=10.0.0.1",
+            "--endpoint-reconciler-type=none",
+            "--cert-dir=.",
+            "--token-auth-file=tokens",
+            "--authorization-mode=RBAC",
+            "--service-account-key-file=key",
+            "--service-account-signing-key-file=key",
+            "--service-account-issuer=measure",
+            "--service-cluster-ip-range=10.96.0.0/16",
             "--disable-admission-plugins=TaintNodesByCondition",
-        )  # fmt: skip
+        )
         _until(lambda: Connection().call("GET", "/readyz"))
 
 
@@ -166,9 +176,11 @@ def _start_controllers(plane: ControlPlane) -> None:
         plane.start("kube-scheduler", *common)
         # No kubelets run, so the nodes would be taken for lost.
         plane.start(
-            "kube-controller-manager", *common, "--controllers=*,-node-lifecycle-controller",
+            "kube-controller-manager",
+            *common,
+            "--controllers=*,-node-lifecycle-controller",
             "--authorization-always-allow-paths=/metrics",
-        )  # fmt: skip
+        )
         _until(lambda: Connection().call("GET", f"/api/v1/{_DEFAULT}/serviceaccounts/default"))
         time.sleep(15)
     with plane.measured("nothing, for a second", 10):

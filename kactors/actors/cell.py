@@ -68,10 +68,25 @@ class Cell(Watched):
     """
 
     __slots__ = (
-        "__weakref__", "_backoff", "_early", "_factory", "_has_policy", "_is_resting", "_starting",
-        "context", "error", "generation", "handlers", "is_isolated", "last_failure", "life",
-        "lives", "log", "may_rest", "run",
-    )  # fmt: skip
+        "__weakref__",
+        "_backoff",
+        "_early",
+        "_factory",
+        "_has_policy",
+        "_is_resting",
+        "_starting",
+        "context",
+        "error",
+        "generation",
+        "handlers",
+        "is_isolated",
+        "last_failure",
+        "life",
+        "lives",
+        "log",
+        "may_rest",
+        "run",
+    )
 
     def __init__(
         self,

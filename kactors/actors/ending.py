@@ -50,9 +50,20 @@ class Watched:
     """
 
     __slots__ = (
-        "_dismissed", "_history", "_is_hopeless", "_was_cancelled", "_was_put_down", "_watchers",
-        "address", "family", "host", "policy", "problem", "state", "system",
-    )  # fmt: skip
+        "_dismissed",
+        "_history",
+        "_is_hopeless",
+        "_was_cancelled",
+        "_was_put_down",
+        "_watchers",
+        "address",
+        "family",
+        "host",
+        "policy",
+        "problem",
+        "state",
+        "system",
+    )
 
     def __init__(self, system: System, family: Family, name: str, policy: RestartPolicy) -> None:
         self.system = system

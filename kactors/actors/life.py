@@ -58,11 +58,29 @@ class Life(LifeTasks):
     """
 
     __slots__ = (
-        "__weakref__", "_failing", "_interrupted", "_requests_max", "_scope", "_started",
-        "_stop_by", "_stopping", "_watches", "_winds_down", "actor", "bound", "children",
-        "is_cut_off", "outgoing", "owed", "refuses_requests", "scopes", "sender", "serving",
-        "streaming", "turn",
-    )  # fmt: skip
+        "__weakref__",
+        "_failing",
+        "_interrupted",
+        "_requests_max",
+        "_scope",
+        "_started",
+        "_stop_by",
+        "_stopping",
+        "_watches",
+        "_winds_down",
+        "actor",
+        "bound",
+        "children",
+        "is_cut_off",
+        "outgoing",
+        "owed",
+        "refuses_requests",
+        "scopes",
+        "sender",
+        "serving",
+        "streaming",
+        "turn",
+    )
 
     mailbox: Mailbox[tuple[Message, object, Address]]
 

@@ -43,10 +43,23 @@ class LifeTasks:
     """
 
     __slots__ = (
-        "_awaits_quiet", "_context", "_has_ended", "_is_hot", "_nursery", "_rested_at", "_tasks",
-        "_unstarted", "address", "call", "cell", "mailbox", "number", "runtime", "start_task",
+        "_awaits_quiet",
+        "_context",
+        "_has_ended",
+        "_is_hot",
+        "_nursery",
+        "_rested_at",
+        "_tasks",
+        "_unstarted",
+        "address",
+        "call",
+        "cell",
+        "mailbox",
+        "number",
+        "runtime",
+        "start_task",
         "system",
-    )  # fmt: skip
+    )
 
     def __init__(self, cell: Cell, number: int, mailbox: Mailbox[Any]) -> None:
         self.cell = cell

@@ -47,11 +47,30 @@ class StreamReader(Generic[EventT]):
     """
 
     __slots__ = (
-        "_announced", "_arrived", "_asked", "_consumed", "_consumed_bytes", "_doubt", "_early",
-        "_failure", "_granted", "_incarnation", "_last", "_on_answer", "_parts", "_received",
-        "_request", "_source", "_streams", "_waiting", "_window", "heard", "heard_at", "id",
+        "_announced",
+        "_arrived",
+        "_asked",
+        "_consumed",
+        "_consumed_bytes",
+        "_doubt",
+        "_early",
+        "_failure",
+        "_granted",
+        "_incarnation",
+        "_last",
+        "_on_answer",
+        "_parts",
+        "_received",
+        "_request",
+        "_source",
+        "_streams",
+        "_waiting",
+        "_window",
+        "heard",
+        "heard_at",
+        "id",
         "target",
-    )  # fmt: skip
+    )
 
     def __init__(
         self,

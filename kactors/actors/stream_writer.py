@@ -122,7 +122,7 @@ class StreamWriter(Generic[EventT]):
         "key",
         "reader",
         "scope",
-    )  # fmt: skip
+    )
 
     def __init__(
         self,

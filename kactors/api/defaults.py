@@ -41,8 +41,12 @@ def part(obj: Object, name: str) -> Object:
 
 
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
-_PROBE_NUMBERS = {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold": 1,
-                  "failureThreshold": 3}  # fmt: skip
+_PROBE_NUMBERS = {
+    "timeoutSeconds": 1,
+    "periodSeconds": 10,
+    "successThreshold": 1,
+    "failureThreshold": 3,
+}
 
 
 _HOST_PART = "[a-zA-Z0-9]([a-zA-Z0-9-]*[a-zA-Z0-9])?"

@@ -164,10 +164,7 @@ class Conflict(_OfResource):
     code, reason = 409, "Conflict"
 
     def __init__(self, resource: str, name: str, why: str = MODIFIED, *, group: str = "") -> None:
-        message = (
-            f"Operation cannot be fulfilled on {qualified(resource, group)} "
-            f'"{name}": {why}'
-        )  # fmt: skip
+        message = f'Operation cannot be fulfilled on {qualified(resource, group)} "{name}": {why}'
         super().__init__(resource, name, message, group)
 
 
@@ -331,10 +328,8 @@ class ServerTimeout(ApiError):
         super().__init__(
             f"The {operation} operation against {qualified(resource, group)} could not be "
             "completed at this time, please try again.",
-            StatusDetails(
-                name=operation, group=group, kind=resource, retry_after_s=retry_after_s
-            ),
-        )  # fmt: skip
+            StatusDetails(name=operation, group=group, kind=resource, retry_after_s=retry_after_s),
+        )
 
 
 class ServiceUnavailable(_Later):

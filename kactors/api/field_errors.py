@@ -57,9 +57,12 @@ class _Shown(str):
 NULL: Final = _Shown("null")
 """An empty map or list of upstream's, where it is shown as a value."""
 _WITHOUT_VALUE = (
-    FieldErrorType.REQUIRED, FieldErrorType.FORBIDDEN, FieldErrorType.TOO_LONG,
-    FieldErrorType.TOO_SHORT, FieldErrorType.INTERNAL,
-)  # fmt: skip
+    FieldErrorType.REQUIRED,
+    FieldErrorType.FORBIDDEN,
+    FieldErrorType.TOO_LONG,
+    FieldErrorType.TOO_SHORT,
+    FieldErrorType.INTERNAL,
+)
 
 
 class _Omitted(Enum):

@@ -284,8 +284,11 @@ class Requirement:
 
         Source: ``NewRequirement``.
         """
-        errors = [invalid(path.removesuffix(".") or "<nil>", self.key, "; ".join(key_faults))
-                  for key_faults in (is_qualified_name(self.key),) if key_faults]  # fmt: skip
+        errors = [
+            invalid(path.removesuffix(".") or "<nil>", self.key, "; ".join(key_faults))
+            for key_faults in (is_qualified_name(self.key),)
+            if key_faults
+        ]
         values_path, values = f"{path}values", list(self.values)
         match self.operator:
             case "in" | "notin" if not values:

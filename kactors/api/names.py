@@ -157,8 +157,11 @@ def is_qualified_name(value: str) -> Faults:
             example = mentioned_pattern(
                 "a valid label key must consist of alphanumeric characters, '-', '_' or '.', and "
                 "must start and end with an alphanumeric character",
-                _QUALIFIED, "MyName", "my.name", "123-abc",
-            )  # fmt: skip
+                _QUALIFIED,
+                "MyName",
+                "my.name",
+                "123-abc",
+            )
             extra = "with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')"
             return (f"{example} {extra}",)
         if not prefix:
@@ -244,7 +247,7 @@ def is_port_name(value: str) -> Faults:
         (not re.search("[a-z]", value), "must contain at least one letter (a-z)"),
         ("--" in value, "must not contain consecutive hyphens"),
         (value[:1] == "-" or value[-1:] == "-", "must not begin or end with a hyphen"),
-    )  # fmt: skip
+    )
     return tuple(message for broken, message in rules if broken)
 
 

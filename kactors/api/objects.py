@@ -34,8 +34,10 @@ def field(obj: Object, *path: str, default: Any = None) -> Any:
 def deep_copy(value: Any) -> Any:
     """Return a deep copy of a JSON-shaped value."""
     if isinstance(value, dict):
-        return {key: deep_copy(item) if item.__class__ in _CONTAINERS else item
-                for key, item in value.items()}  # fmt: skip
+        return {
+            key: deep_copy(item) if item.__class__ in _CONTAINERS else item
+            for key, item in value.items()
+        }
     if isinstance(value, list):
         return [deep_copy(item) if item.__class__ in _CONTAINERS else item for item in value]
     return value

@@ -12,10 +12,17 @@ from kactors.wire.documents import decoded
 #: files of ClusterLoader2 are Go templates.
 _TOP_KEY: Final = re.compile(r"""^\ufeff?(?:- +)?["']?([\w-]+)["']?\s*:""", re.MULTILINE)
 _KRKN_SETTINGS: Final = re.compile(r"\b(label_selector|delete_count|test_duration|config)\W?:")
-_KRKN_KEYS: Final = frozenset({
-    "kraken", "application_outage", "hog-type", "network_chaos", "packet-size",
-    "service_target_port", "zone_outage",
-})  # fmt: skip
+_KRKN_KEYS: Final = frozenset(
+    {
+        "kraken",
+        "application_outage",
+        "hog-type",
+        "network_chaos",
+        "packet-size",
+        "service_target_port",
+        "zone_outage",
+    }
+)
 _READ_MAX: Final = 1 << 20
 
 _CHAOS_TOOLKIT: Final = (

@@ -13,8 +13,14 @@ from kactors.api.labels import LabelSelector, Requirement
 from kactors.api.objects import Object, field
 from kactors.interpreter import classes
 
-_OPERATORS = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": "!", "Gt": "gt",
-              "Lt": "lt"}  # fmt: skip
+_OPERATORS = {
+    "In": "in",
+    "NotIn": "notin",
+    "Exists": "exists",
+    "DoesNotExist": "!",
+    "Gt": "gt",
+    "Lt": "lt",
+}
 
 
 Parts = tuple[tuple[str, str, tuple[str, ...]], ...]
@@ -128,9 +134,13 @@ class PreferredSchedulingTerms:
     def of_pod(cls, pod: Object) -> "PreferredSchedulingTerms":
         """Return the preferred node affinity of ``pod``."""
         preferred: Iterable[Object] = field(
-            pod, "spec", "affinity", "nodeAffinity",
-            "preferredDuringSchedulingIgnoredDuringExecution", default=(),
-        )  # fmt: skip
+            pod,
+            "spec",
+            "affinity",
+            "nodeAffinity",
+            "preferredDuringSchedulingIgnoredDuringExecution",
+            default=(),
+        )
         terms = (
             (term.get("weight", 0), NodeSelectorTerm.from_stored(term.get("preference") or {}))
             for term in preferred

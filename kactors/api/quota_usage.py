@@ -299,8 +299,9 @@ def _reaches_out(pod: Object) -> bool:
             weighted.get("podAffinityTerm") or {}
             for weighted in rules.get("preferredDuringSchedulingIgnoredDuringExecution") or ()
         ]
-        if any(term.get("namespaces") or term.get("namespaceSelector") is not None
-               for term in terms):  # fmt: skip
+        if any(
+            term.get("namespaces") or term.get("namespaceSelector") is not None for term in terms
+        ):
             return True
     return False
 

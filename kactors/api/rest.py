@@ -23,9 +23,13 @@ from kactors.api.schema.types import fill_written
 from kactors.api.times import format_time
 
 _OF_THE_SYSTEM = (
-    "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink",
+    "uid",
+    "creationTimestamp",
+    "deletionTimestamp",
+    "deletionGracePeriodSeconds",
+    "selfLink",
     "resourceVersion",
-)  # fmt: skip
+)
 _GRACE = "deletionGracePeriodSeconds"
 
 

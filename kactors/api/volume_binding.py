@@ -81,8 +81,10 @@ def is_bound_to(volume: Object, claim: Object) -> bool:
         return False
     named = (reference.get("namespace"), reference.get("name"))
     return named == (namespace_of(claim), name_of(claim)) and reference.get("uid") in {
-        None, "", uid_of(claim),
-    }  # fmt: skip
+        None,
+        "",
+        uid_of(claim),
+    }
 
 
 def mismatch(volume: Object, claim: Object) -> str:

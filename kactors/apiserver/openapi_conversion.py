@@ -72,8 +72,15 @@ def _schema(value: Any) -> Any:
     if not isinstance(value, dict):
         return value
     schema = dict(value)
-    for name in ("items", "additionalProperties", "additionalItems", "allOf", "anyOf", "oneOf",
-                 "not"):  # fmt: skip
+    for name in (
+        "items",
+        "additionalProperties",
+        "additionalItems",
+        "allOf",
+        "anyOf",
+        "oneOf",
+        "not",
+    ):
         if name in schema:
             schema[name] = _schema(schema[name])
     if "properties" in schema:

@@ -171,10 +171,12 @@ def _format_of(first: bytes) -> str:
     nearest, shared = _most_similar_format(re.findall(r"\w+", text))
     known = f"{', '.join(_FIELDS)}, Jepsen's history.edn or its log"
     raise MalformedHistory(
-        1, f"{text[:40]!r} begins no history that is known",
+        1,
+        f"{text[:40]!r} begins no history that is known",
         f"the nearest one is {nearest}, as JSON with {', '.join(_FIELDS[nearest])}"
-        if shared >= 2 else f"write {known}",
-    )  # fmt: skip
+        if shared >= 2
+        else f"write {known}",
+    )
 
 
 def _most_similar_format(names: Iterable[str]) -> tuple[str, int]:
@@ -196,9 +198,10 @@ def _format_of_object(value: dict[str, Any]) -> str:
         return names[nearest]
     fields = ", ".join(_FIELDS[nearest])
     raise MalformedHistory(
-        1, f"an object with {', '.join(map(repr, list(value)[:6]))} is in no known format",
+        1,
+        f"an object with {', '.join(map(repr, list(value)[:6]))} is in no known format",
         f"the nearest one is {nearest}, with {fields}",
-    )  # fmt: skip
+    )
 
 
 def _read_porcupine(lines: Iterator[tuple[int, str]], ignored: set[str]) -> Iterator[Invocation]:
@@ -218,9 +221,10 @@ def _read_porcupine(lines: Iterator[tuple[int, str]], ignored: set[str]) -> Iter
                 yield _porcupine_invocation(number, record, ignored)
             except (KeyError, TypeError, ValueError):
                 raise MalformedHistory(
-                    number, "an operation is incomplete or damaged",
+                    number,
+                    "an operation is incomplete or damaged",
                     "give it a ClientId, an object as Input, and numbers as Call and Return",
-                ) from None  # fmt: skip
+                ) from None
 
 
 def _porcupine_invocation(line: int, record: Any, ignored: set[str]) -> Invocation:
@@ -352,9 +356,10 @@ def _as_one_transaction(invocation: Invocation) -> Operation:
         reads = (name := str(name).removeprefix(":")) in {"r", "read", "get"}
         if not reads and name not in {"w", "write", "put"}:
             raise MalformedHistory(
-                invocation.invoke.line, f"a transaction on registers has the step {step!r}",
+                invocation.invoke.line,
+                f"a transaction on registers has the step {step!r}",
                 "write [r KEY VALUE] or [w KEY VALUE], or leave out --model",
-            )  # fmt: skip
+            )
         actions.append(
             Get(_as_model_value(key))
             if reads
@@ -385,9 +390,10 @@ def _guess_model(used: set[str], invocations: list[Invocation]) -> str:
     known = {name for model in OBJECT_MODELS.values() for name in model.names} | set(_STORE)
     strange = sorted(used - known) or sorted(used)
     raise MalformedHistory(
-        invocations[0].invoke.line, f"no model has the operations {', '.join(strange)}",
+        invocations[0].invoke.line,
+        f"no model has the operations {', '.join(strange)}",
         "give one of your own with --model MODULE:CLASS",
-    )  # fmt: skip
+    )
 
 
 def _has_steps(invocation: Invocation) -> bool:

@@ -93,16 +93,18 @@ def invocations(events: Iterable[Event]) -> Iterator[Invocation]:
         if event.type == "invoke":
             if event.process in begun:
                 raise MalformedHistory(
-                    event.line, f"process {event.process} begins a second operation",
+                    event.line,
+                    f"process {event.process} begins a second operation",
                     "record the end of the first one before it",
-                )  # fmt: skip
+                )
             begun[event.process] = number, event, now_ns
             continue
         if event.process not in begun:
             raise MalformedHistory(
-                event.line, f"process {event.process} ends what it has not begun",
+                event.line,
+                f"process {event.process} ends what it has not begun",
                 "record an event of type 'invoke' before it",
-            )  # fmt: skip
+            )
         index, invoke, call_ns = begun.pop(event.process)
         returned = None if event.type == "info" else now_ns
         completed[index] = Invocation(invoke, event, call_ns, returned)
@@ -135,9 +137,10 @@ def log_events(lines: Iterator[tuple[int, str]]) -> Iterator[Event]:
         if match is None:
             if any(_begins_event(words, clients) for words in _MESSAGE.finditer(line)):
                 raise MalformedHistory(
-                    number, "an event is cut off or damaged",
+                    number,
+                    "an event is cut off or damaged",
                     "write PROCESS :TYPE :F VALUE, such as 1 :ok :read 2, or remove the line",
-                )  # fmt: skip
+                )
             continue
         process: Any = match["process"]
         if process.removeprefix(":") == "nemesis":  # its values need not be EDN

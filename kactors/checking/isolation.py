@@ -22,9 +22,12 @@ from kactors.checking.transactions import (
 )
 
 LEVELS: Final = (
-    "read-uncommitted", "read-committed", "snapshot-isolation", "serializable",
+    "read-uncommitted",
+    "read-committed",
+    "snapshot-isolation",
+    "serializable",
     "strict-serializable",
-)  # fmt: skip
+)
 """The levels, the weakest first; each includes those before it."""
 LEVEL_OF: Final[Mapping[str, str]] = {
     **{level: level for level in LEVELS},

@@ -291,8 +291,11 @@ class LockModel(ObjectModel):
     """A lock, which at most one client holds."""
 
     names: ClassVar[Mapping[str, str]] = {
-        "acquire": "acquire", "lock": "acquire", "release": "release", "unlock": "release",
-    }  # fmt: skip
+        "acquire": "acquire",
+        "lock": "acquire",
+        "release": "release",
+        "unlock": "release",
+    }
 
     def initial(self) -> str | None:
         """Return None: no client holds the lock."""

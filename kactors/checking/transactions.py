@@ -21,8 +21,14 @@ from kactors.checking.operation import Operation
 from kactors.checking.timeline import timeline
 
 _NAMES: Final = {
-    "r": "r", "read": "r", "get": "r", "append": "append", "w": "w", "write": "w", "put": "w",
-}  # fmt: skip
+    "r": "r",
+    "read": "r",
+    "get": "r",
+    "append": "append",
+    "w": "w",
+    "write": "w",
+    "put": "w",
+}
 
 
 @attrs.frozen
@@ -133,29 +139,33 @@ def transactions_of(invocations: Sequence[Invocation]) -> list[Transaction]:
             isinstance(step, tuple) and len(step) == 3 and _name_of(step[0]) for step in steps
         ):
             raise MalformedHistory(
-                transaction.invoke.line, f"a transaction is {value!r}",
+                transaction.invoke.line,
+                f"a transaction is {value!r}",
                 "write a list of [r KEY VALUE], [append KEY VALUE] or [w KEY VALUE]",
-            )  # fmt: skip
+            )
         named = tuple((_name_of(name), key, held) for name, key, held in steps)
         kinds_of_writes.update(name for name, _, _ in named if name != "r")
         if len(kinds_of_writes) > 1:
             raise MalformedHistory(
-                transaction.invoke.line, "the history has both appends and writes",
+                transaction.invoke.line,
+                "the history has both appends and writes",
                 "use only lists, or only registers",
-            )  # fmt: skip
+            )
         if any(name == "w" and _items_of(held) != (held,) for name, _, held in named):
             raise MalformedHistory(
-                transaction.invoke.line, f"a transaction is {value!r}",
+                transaction.invoke.line,
+                f"a transaction is {value!r}",
                 "write only numbers or texts to registers",
-            )  # fmt: skip
+            )
         # A value that only the answer repeats is the fault of the store, and so an anomaly.
         asked = () if transaction.outcome == "fail" else _items_of(plain(transaction.invoke.value))
         for name, key, held in filter(asked.__contains__, steps):
             if _name_of(name) != "r" and written.setdefault((key, held), number) != number:
                 raise MalformedHistory(
-                    transaction.invoke.line, f"{held} is written to {key} again",
+                    transaction.invoke.line,
+                    f"{held} is written to {key} again",
                     "write distinct values to each key, or check registers with --model register",
-                )  # fmt: skip
+                )
         transactions.append(
             Transaction(
                 number,

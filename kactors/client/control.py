@@ -166,8 +166,11 @@ def pod_from_template(template: Object, owner: Object, prefix: str = "") -> Obje
     Source: ``GetPodFromTemplate``.
     """
     metadata: Object = template.get("metadata") or {}
-    inherited = {name: metadata[name] for name in ("labels", "annotations", "finalizers")
-            if metadata.get(name)}  # fmt: skip
+    inherited = {
+        name: metadata[name]
+        for name in ("labels", "annotations", "finalizers")
+        if metadata.get(name)
+    }
     return {
         "apiVersion": "v1",
         "kind": "Pod",

@@ -66,10 +66,15 @@ def launched(topology: Topology) -> CloudState | None:
             }
             labels |= {beta: labels[stable] for beta, stable in BETA_LABELS.items()}
             state.groups[pool.name] = NodeGroup(
-                pool.name, pool.least, pool.most, pool.priority,
+                pool.name,
+                pool.least,
+                pool.most,
+                pool.priority,
                 tuple({**DEFAULT_CAPACITY, **dict(pool.capacity)}.items()),
-                tuple(labels.items()), pool.taints, instances,
-            )  # fmt: skip
+                tuple(labels.items()),
+                pool.taints,
+                instances,
+            )
     return state
 
 

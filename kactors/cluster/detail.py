@@ -25,10 +25,18 @@ from kactors.wire import tag_of
 #: The requests of which a cluster sends most. Nobody changes them or their answers.
 SHORTCUTS: Final = (ApiRequest, ApiWatch, Range, Txn, Watch, Connect, DnsQuery)
 #: The settings of etcd that the shared store follows; the others concern Raft's log and disks.
-_STORE_KNOBS: Final = frozenset({
-    "tick_seconds", "election_ticks", "heartbeat_ticks", "progress_seconds", "quota_bytes",
-    "request_bytes_max", "txn_ops_max", "watches_max",
-})  # fmt: skip
+_STORE_KNOBS: Final = frozenset(
+    {
+        "tick_seconds",
+        "election_ticks",
+        "heartbeat_ticks",
+        "progress_seconds",
+        "quota_bytes",
+        "request_bytes_max",
+        "txn_ops_max",
+        "watches_max",
+    }
+)
 #: The messages between members of etcd, which a shared store does not send.
 _PEER_TAGS: Final = tuple(map(tag_of, (PeerMessages, HasStarted, Publish)))
 

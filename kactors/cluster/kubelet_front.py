@@ -37,11 +37,23 @@ from kactors.transport.streams.tls import TlsStream
 #: For so long a kubelet trusts a review, so that scrapes outlast a short outage of the apiservers.
 _REVIEW_SECONDS: Final = {"tokenreviews": 120.0, "subjectaccessreviews": 300.0}
 _TEXT: Final = "text/plain; charset=utf-8"
-_VERBS: Final = {"POST": "create", "GET": "get", "HEAD": "get", "PUT": "update", "PATCH": "patch",
-                 "DELETE": "delete"}  # fmt: skip
+_VERBS: Final = {
+    "POST": "create",
+    "GET": "get",
+    "HEAD": "get",
+    "PUT": "update",
+    "PATCH": "patch",
+    "DELETE": "delete",
+}
 #: The Node subresources for the kubelet's pages, by the first segment of the path.
-_PARTS: Final = {"stats": "stats", "metrics": "metrics", "logs": "log", "checkpoint": "checkpoint",
-                 "statusz": "statusz", "flagz": "configz"}  # fmt: skip
+_PARTS: Final = {
+    "stats": "stats",
+    "metrics": "metrics",
+    "logs": "log",
+    "checkpoint": "checkpoint",
+    "statusz": "statusz",
+    "flagz": "configz",
+}
 #: The same for pages that the permission ``nodes/proxy`` also grants.
 _FINE: Final = {"pods": "pods", "runningpods": "pods", "healthz": "healthz", "configz": "configz"}
 

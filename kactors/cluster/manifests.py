@@ -466,10 +466,16 @@ def ingress_manifests(replicas: int = 2) -> tuple[Object, ...]:
             "rules": [
                 {"apiGroups": [""], "resources": ["services"], "verbs": read},
                 {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": read},
-                {"apiGroups": [_NETWORKING], "resources": ["ingresses", "ingressclasses"],
-                 "verbs": read},
-                {"apiGroups": [_NETWORKING], "resources": ["ingresses/status"],
-                 "verbs": ["patch", "update"]},
+                {
+                    "apiGroups": [_NETWORKING],
+                    "resources": ["ingresses", "ingressclasses"],
+                    "verbs": read,
+                },
+                {
+                    "apiGroups": [_NETWORKING],
+                    "resources": ["ingresses/status"],
+                    "verbs": ["patch", "update"],
+                },
             ],
         },
         cluster_role_binding(_ROLE, _ROLE, SERVICE, _NAMESPACE),
@@ -501,4 +507,4 @@ def ingress_manifests(replicas: int = 2) -> tuple[Object, ...]:
             "metadata": here,
             "spec": {"type": "LoadBalancer", "selector": _LABELS, "ports": [{"port": 80}]},
         },
-    )  # fmt: skip
+    )

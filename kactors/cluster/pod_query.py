@@ -37,11 +37,17 @@ _PLAIN: Final = " =!,()/:*"
 _FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
     name: tuple(name.split("."))
     for name in (
-        "metadata.name", "metadata.namespace", "spec.nodeName", "spec.restartPolicy",
-        "spec.schedulerName", "spec.serviceAccountName", "status.phase", "status.podIP",
+        "metadata.name",
+        "metadata.namespace",
+        "spec.nodeName",
+        "spec.restartPolicy",
+        "spec.schedulerName",
+        "spec.serviceAccountName",
+        "status.phase",
+        "status.podIP",
         "status.nominatedNodeName",
     )
-}  # fmt: skip
+}
 
 
 def _split_at_commas(text: str) -> tuple[str, ...]:

@@ -101,8 +101,11 @@ class BootstrapSigner(ObjectController):
         content = field(config_map or {}, "data", "kubeconfig")
         if config_map is None or content is None:
             return None
-        data = {name: text for name, text in config_map["data"].items()
-                if not name.startswith(_SIGNATURE)}  # fmt: skip
+        data = {
+            name: text
+            for name, text in config_map["data"].items()
+            if not name.startswith(_SIGNATURE)
+        }
         now_ns = self.now_ns()
         for secret in filter(_is_bootstrap_token, self.secrets.lister.list(SYSTEM)):
             if token := signing_token(secret, now_ns):

@@ -92,8 +92,10 @@ def budget(pdb: Object, pods: Sequence[Object], scale_of: ScaleOf, now_ns: int) 
     if problem:
         return BudgetStatus(_unknown(pdb, problem, now_ns), problem=problem)
     disrupted, check_in, overdue = _disrupted(pdb, pods, now_ns)
-    healthy = sum(is_ready(pod) and not is_being_deleted(pod) and name_of(pod) not in disrupted
-                  for pod in pods)  # fmt: skip
+    healthy = sum(
+        is_ready(pod) and not is_being_deleted(pod) and name_of(pod) not in disrupted
+        for pod in pods
+    )
     allowed = 0 if expected <= 0 else max(0, healthy - desired)
     condition = {
         "type": "DisruptionAllowed",
@@ -122,8 +124,13 @@ def budget(pdb: Object, pods: Sequence[Object], scale_of: ScaleOf, now_ns: int) 
 def _unknown(pdb: Object, problem: str, now_ns: int) -> Object:
     """Return the status of a budget that cannot be calculated; source: ``failSafe``."""
     before: Object = pdb.get("status") or {}
-    condition = {"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed",
-                 "message": problem, "lastTransitionTime": format_time(now_ns)}  # fmt: skip
+    condition = {
+        "type": "DisruptionAllowed",
+        "status": "False",
+        "reason": "SyncFailed",
+        "message": problem,
+        "lastTransitionTime": format_time(now_ns),
+    }
     if observed := before.get("observedGeneration"):
         condition["observedGeneration"] = observed
     return {
@@ -297,9 +304,12 @@ class DisruptionController(ObjectController):
         left = stale_in(pod, self.now_ns()) if pod is not None else None
         if pod is None or left is None or left > 0:
             return left
-        condition = {"type": DISRUPTION_TARGET, "status": "False",
-                     "observedGeneration": generation_of(pod),
-                     "lastTransitionTime": format_time(self.now_ns())}  # fmt: skip
+        condition = {
+            "type": DISRUPTION_TARGET,
+            "status": "False",
+            "observedGeneration": generation_of(pod),
+            "lastTransitionTime": format_time(self.now_ns()),
+        }
         conditions = with_condition(field(pod, "status", "conditions", default=()), condition)
         changed = replaced(pod, conditions, "status", "conditions")
         await self.client.resource("pods").update_status(changed)

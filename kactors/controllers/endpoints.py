@@ -214,8 +214,9 @@ class _Missing:
 
 def _changed(known: Object, wanted: Object) -> Object | None:
     """Return ``known`` with the contents of ``wanted``; ``None`` if nothing changes."""
-    annotations = {key: value for key, value in annotations_of(known).items()
-                   if key != OVER_CAPACITY} | annotations_of(wanted)  # fmt: skip
+    annotations = {
+        key: value for key, value in annotations_of(known).items() if key != OVER_CAPACITY
+    } | annotations_of(wanted)
     same = (
         (known.get("subsets") or []) == wanted["subsets"]
         and have_same_labels(known, wanted)

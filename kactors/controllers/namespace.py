@@ -81,21 +81,47 @@ def _deletion_conditions(content: Content, now: str) -> list[Object]:
     unknown = f"unable to retrieve the complete list of server APIs: {undiscovered}"
     failures = ", ".join(sorted(content.failures))
     rows = (
-        ("NamespaceDeletionDiscoveryFailure", undiscovered, "DiscoveryFailed",
-         f"Discovery failed for some groups, {len(content.undiscovered)} failing: {unknown}",
-         "ResourcesDiscovered", "All resources successfully discovered"),
-        ("NamespaceDeletionGroupVersionParsingFailure", "", "", "",
-         "ParsedGroupVersions", "All legacy kube types successfully parsed"),
-        ("NamespaceDeletionContentFailure", failures, "ContentDeletionFailed",
-         f"Failed to delete all resource types, {len(content.failures)} remaining: {failures}",
-         "ContentDeleted", "All content successfully deleted, may be waiting on finalization"),
-        ("NamespaceContentRemaining", remaining, "SomeResourcesRemain",
-         f"Some resources are remaining: {remaining}",
-         "ContentRemoved", "All content successfully removed"),
-        ("NamespaceFinalizersRemaining", waiting, "SomeFinalizersRemain",
-         f"Some content in the namespace has finalizers remaining: {waiting}",
-         "ContentHasNoFinalizers", "All content-preserving finalizers finished"),
-    )  # fmt: skip
+        (
+            "NamespaceDeletionDiscoveryFailure",
+            undiscovered,
+            "DiscoveryFailed",
+            f"Discovery failed for some groups, {len(content.undiscovered)} failing: {unknown}",
+            "ResourcesDiscovered",
+            "All resources successfully discovered",
+        ),
+        (
+            "NamespaceDeletionGroupVersionParsingFailure",
+            "",
+            "",
+            "",
+            "ParsedGroupVersions",
+            "All legacy kube types successfully parsed",
+        ),
+        (
+            "NamespaceDeletionContentFailure",
+            failures,
+            "ContentDeletionFailed",
+            f"Failed to delete all resource types, {len(content.failures)} remaining: {failures}",
+            "ContentDeleted",
+            "All content successfully deleted, may be waiting on finalization",
+        ),
+        (
+            "NamespaceContentRemaining",
+            remaining,
+            "SomeResourcesRemain",
+            f"Some resources are remaining: {remaining}",
+            "ContentRemoved",
+            "All content successfully removed",
+        ),
+        (
+            "NamespaceFinalizersRemaining",
+            waiting,
+            "SomeFinalizersRemain",
+            f"Some content in the namespace has finalizers remaining: {waiting}",
+            "ContentHasNoFinalizers",
+            "All content-preserving finalizers finished",
+        ),
+    )
     return [
         {
             "type": kind,
@@ -109,8 +135,9 @@ def _deletion_conditions(content: Content, now: str) -> list[Object]:
 
 
 def _format_counts(counts: Mapping[str, int], text: str) -> str:
-    return ", ".join(sorted(f"{name} {text.format(count)}" for name, count in counts.items()
-                            if count))  # fmt: skip
+    return ", ".join(
+        sorted(f"{name} {text.format(count)}" for name, count in counts.items() if count)
+    )
 
 
 KUBERNETES: Final = "kubernetes"
@@ -151,8 +178,9 @@ class _Tally:
     failures: list[str] = attrs.field(factory=list)
     estimate: int = 0
 
-    def count(self, namespace: str, resource: GroupVersionResource, left: Sequence[Object],
-              estimate: int) -> None:  # fmt: skip
+    def count(
+        self, namespace: str, resource: GroupVersionResource, left: Sequence[Object], estimate: int
+    ) -> None:
         """Add the remaining objects; source: ``deleteAllContentForGroupVersionResource``."""
         if not left:
             return

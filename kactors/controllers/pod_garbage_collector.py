@@ -84,8 +84,9 @@ def _is_out_of_service(node: Object | None) -> bool:
     """Return whether the node has the taint out-of-service, and is not ready."""
     if node is None or is_true(node, "Ready"):
         return False
-    return any(taint.get("key") == OUT_OF_SERVICE
-               for taint in field(node, "spec", "taints", default=()))  # fmt: skip
+    return any(
+        taint.get("key") == OUT_OF_SERVICE for taint in field(node, "spec", "taints", default=())
+    )
 
 
 class PodGarbageCollector(ObjectController):

@@ -108,8 +108,9 @@ DELETION_COST: Final = "controller.kubernetes.io/pod-deletion-cost"
 _PHASES: Final = {"Pending": 0, "Unknown": 1, "Running": 2}
 
 
-def pods_to_delete(pods: Iterable[Object], related: Iterable[Object], count: int,
-                   now_ns: int) -> list[Object]:  # fmt: skip
+def pods_to_delete(
+    pods: Iterable[Object], related: Iterable[Object], count: int, now_ns: int
+) -> list[Object]:
     """Return the ``count`` pods that should be deleted first.
 
     Args:
@@ -196,11 +197,15 @@ def restart_counts(pod: Object) -> tuple[int, int]:
         for container in field(pod, "spec", "initContainers", default=())
         if container.get("restartPolicy") == "Always"
     }
-    regular = (status.get("restartCount", 0)
-               for status in field(pod, "status", "containerStatuses", default=()))  # fmt: skip
-    initial = (status.get("restartCount", 0)
-               for status in field(pod, "status", "initContainerStatuses", default=())
-               if status.get("name") in sidecars)  # fmt: skip
+    regular = (
+        status.get("restartCount", 0)
+        for status in field(pod, "status", "containerStatuses", default=())
+    )
+    initial = (
+        status.get("restartCount", 0)
+        for status in field(pod, "status", "initContainerStatuses", default=())
+        if status.get("name") in sidecars
+    )
     return max(regular, default=0), max(initial, default=0)
 
 

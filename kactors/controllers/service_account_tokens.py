@@ -44,9 +44,7 @@ class TokensController(ObjectController):
 
     def setup(self) -> None:
         """Watch token Secrets and service accounts."""
-        secrets = self.observes(
-            "secrets", _keys_if_token, indexes={ACCOUNT_NAME: _account_keys_of}
-        )  # fmt: skip
+        secrets = self.observes("secrets", _keys_if_token, indexes={ACCOUNT_NAME: _account_keys_of})
         self.secrets = secrets.indexer
         self.accounts = self.observes("serviceaccounts", self._secret_keys_of_account).lister
 
@@ -93,8 +91,12 @@ class TokensController(ObjectController):
 
     async def _populate_secret(self, secret: Object, account: Object) -> None:
         namespace = namespace_of(secret)
-        reference = {"apiVersion": "v1", "kind": "Secret", "name": name_of(secret),
-                     "uid": uid_of(secret)}  # fmt: skip
+        reference = {
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "name": name_of(secret),
+            "uid": uid_of(secret),
+        }
         request: Object = {
             "apiVersion": "authentication.k8s.io/v1",
             "kind": "TokenRequest",

@@ -228,8 +228,11 @@ def container_port(pod: Object, service_port: Object) -> int | None:
         return number
     protocol = service_port.get("protocol") or "TCP"
     spec: Object = pod.get("spec") or {}
-    sidecars = (container for container in spec.get("initContainers") or ()
-                if container.get("restartPolicy") == "Always")  # fmt: skip
+    sidecars = (
+        container
+        for container in spec.get("initContainers") or ()
+        if container.get("restartPolicy") == "Always"
+    )
     for container in (*(spec.get("containers") or ()), *sidecars):
         for port in container.get("ports") or ():
             if port.get("name") == target and (port.get("protocol") or "TCP") == protocol:

@@ -90,8 +90,13 @@ class ServiceCIDRController(ObjectController):
     async def _write_ready_condition(
         self, service_cidr: Object, status: str, reason: str, message: str
     ) -> None:
-        condition = {"type": "Ready", "status": status, "reason": reason, "message": message,
-                "lastTransitionTime": format_time(self.now_ns())}  # fmt: skip
+        condition = {
+            "type": "Ready",
+            "status": status,
+            "reason": reason,
+            "message": message,
+            "lastTransitionTime": format_time(self.now_ns()),
+        }
         conditions = set_condition(
             field(service_cidr, "status", "conditions", default=()), condition
         )

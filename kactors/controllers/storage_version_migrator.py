@@ -67,9 +67,11 @@ class StorageVersionMigrator(ObjectController):
         migration = min(
             unfinished,
             key=lambda obj: (
-                not is_true(obj, "Running"), obj["metadata"]["creationTimestamp"], name_of(obj)
+                not is_true(obj, "Running"),
+                obj["metadata"]["creationTimestamp"],
+                name_of(obj),
             ),
-        )  # fmt: skip
+        )
         definition = self.definitions.get(key)
         if _has_ended(migration):
             if definition is not None:

@@ -34,8 +34,11 @@ PAUSE_SECONDS: Final = 0.01
 
 def no_execute_taints(node: Object) -> list[Object]:
     """Return the NoExecute taints of a node."""
-    return [taint for taint in field(node, "spec", "taints", default=())
-            if taint.get("effect") == NO_EXECUTE]  # fmt: skip
+    return [
+        taint
+        for taint in field(node, "spec", "taints", default=())
+        if taint.get("effect") == NO_EXECUTE
+    ]
 
 
 def tolerated_for(pod: Object, taints: Sequence[Object]) -> float:

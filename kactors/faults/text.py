@@ -46,8 +46,17 @@ _TIMES: Mapping[str, type] = {"at": At, "for": For, "until": Until}
 _SHORT: Mapping[type, str] = {cls: name for name, cls in _TIMES.items()}
 #: The fields that hold seconds, in whichever kind.
 _DURATIONS = (
-    "seconds", "delay", "grace", "spread", "low", "high", "mean", "median", "minimum", "tail",
-)  # fmt: skip
+    "seconds",
+    "delay",
+    "grace",
+    "spread",
+    "low",
+    "high",
+    "mean",
+    "median",
+    "minimum",
+    "tail",
+)
 
 
 def to_plain(plan: FaultPlan) -> dict[str, Any]:

@@ -24,9 +24,16 @@ _OTHERS: Final = {LEADER: FOLLOWER, LAST_ACKNOWLEDGER: "@other"}
 #: Seconds for which a member is down when a fault only restarts it.
 _RESTART_S: Final = 0.1
 _DAMAGING: Final = (
-    disk.BitRot, disk.DiskFull, disk.DiskReadError, disk.DiskSyncError, disk.DiskWriteError,
-    disk.LoseDisk, disk.LostWrite, disk.MisdirectedWrite, disk.TornWrite,
-)  # fmt: skip
+    disk.BitRot,
+    disk.DiskFull,
+    disk.DiskReadError,
+    disk.DiskSyncError,
+    disk.DiskWriteError,
+    disk.LoseDisk,
+    disk.LostWrite,
+    disk.MisdirectedWrite,
+    disk.TornWrite,
+)
 
 Faults = tuple[Fault, ...]
 

@@ -21,8 +21,10 @@ Zones: TypeAlias = Mapping[str, Sequence[str]]
 def hosts_of(names: Iterable[str], zones: Zones, but: Iterable[str] = ()) -> tuple[str, ...]:
     """Return names with the hosts of each zone in its place, without those in ``but``."""
     taken = set(but)
-    members = ([host for host in zones[name] if host not in taken] if name in zones else [name]
-               for name in names)  # fmt: skip
+    members = (
+        [host for host in zones[name] if host not in taken] if name in zones else [name]
+        for name in names
+    )
     return tuple(dict.fromkeys(host for hosts in members for host in hosts))
 
 

@@ -4,5 +4,8 @@ from collections.abc import Mapping
 from typing import Final
 
 DEFAULT_CAPACITY: Final[Mapping[str, str]] = {
-    "cpu": "4", "memory": "16Gi", "ephemeral-storage": "100Gi", "pods": "110",
-}  # fmt: skip
+    "cpu": "4",
+    "memory": "16Gi",
+    "ephemeral-storage": "100Gi",
+    "pods": "110",
+}

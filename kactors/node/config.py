@@ -14,8 +14,10 @@ from kactors.interpreter import classes
 from kactors.node.capacity import DEFAULT_CAPACITY
 
 DEFAULT_EVICTION: Final[Mapping[str, str]] = {
-    "memory.available": "100Mi", "nodefs.available": "10%", "imagefs.available": "15%",
-}  # fmt: skip
+    "memory.available": "100Mi",
+    "nodefs.available": "10%",
+    "imagefs.available": "15%",
+}
 
 
 @classes.frozen(kw_only=True)

@@ -126,9 +126,13 @@ class Kubelet(Actor):
             lambda: [(worker.pod, worker.probes) for worker in self.workers.values()],
         )
         self._claimed = ClaimedVolumes(
-            client, self._machine.store, config.node, life.claims, self._report_node,
+            client,
+            self._machine.store,
+            config.node,
+            life.claims,
+            self._report_node,
             attach=config.controller_attach_detach,
-        )  # fmt: skip
+        )
         volumes = VolumeManager(
             client,
             life.volumes,
@@ -158,9 +162,15 @@ class Kubelet(Actor):
         )
         self._shutdown = Shutdown(self._running_workers, self._report_node)
         self._agent = NodeAgent(
-            config, client, life.runtime, self.host, self._node, self._look,
-            lambda: self._claimed.in_use, recorder if config.detailed_events else None,
-        )  # fmt: skip
+            config,
+            client,
+            life.runtime,
+            self.host,
+            self._node,
+            self._look,
+            lambda: self._claimed.in_use,
+            recorder if config.detailed_events else None,
+        )
         if config.pod_cidr:
             life.runtime.set_pod_cidr(config.pod_cidr)
         life.runtime.subscribe(self.after, self._container_ended)

@@ -37,10 +37,13 @@ _STALE_SECONDS: Final = 30.0
 _STALE_SHARE: Final = 0.4
 #: Other labels are set only when the Node is created. Source: ``updateDefaultLabels``.
 _RESTORED_LABELS: Final = (
-    "kubernetes.io/hostname", "kubernetes.io/os", "kubernetes.io/arch",
-    "topology.kubernetes.io/zone", "topology.kubernetes.io/region",
+    "kubernetes.io/hostname",
+    "kubernetes.io/os",
+    "kubernetes.io/arch",
+    "topology.kubernetes.io/zone",
+    "topology.kubernetes.io/region",
     "node.kubernetes.io/instance-type",
-)  # fmt: skip
+)
 
 
 class NodeAgent:
@@ -174,10 +177,14 @@ class NodeAgent:
             self._unschedulable = not self._unschedulable
             reason = "NodeNotSchedulable" if self._unschedulable else "NodeSchedulable"
             self._tell(*status_event(self._config.node, reason))
-        problem = problem if self._runtime.network_ready else (
-            "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady "
-            "message:no range of addresses for pods"
-        )  # fmt: skip
+        problem = (
+            problem
+            if self._runtime.network_ready
+            else (
+                "container runtime network not ready: NetworkReady=false "
+                "reason:NetworkPluginNotReady message:no range of addresses for pods"
+            )
+        )
         runtime, used = self._runtime, list(self._volumes_in_use())
         images, info = dict(runtime.images()), dict(runtime.node_info)
         inputs = (before, problem, tuple(pressure), used, images, info, runtime.features)

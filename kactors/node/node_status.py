@@ -160,30 +160,41 @@ def _node_conditions(
     before: Object, problem: str, pressure: Collection[str], now: str
 ) -> list[Object]:
     table = (
-        ("MemoryPressure", "True", "KubeletHasInsufficientMemory",
-         "kubelet has insufficient memory available") if "MemoryPressure" in pressure else
-        ("MemoryPressure", "False", "KubeletHasSufficientMemory",
-         "kubelet has sufficient memory available"),
+        (
+            "MemoryPressure",
+            "True",
+            "KubeletHasInsufficientMemory",
+            "kubelet has insufficient memory available",
+        )
+        if "MemoryPressure" in pressure
+        else (
+            "MemoryPressure",
+            "False",
+            "KubeletHasSufficientMemory",
+            "kubelet has sufficient memory available",
+        ),
         ("DiskPressure", "True", "KubeletHasDiskPressure", "kubelet has disk pressure")
-        if "DiskPressure" in pressure else
-        ("DiskPressure", "False", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
-        ("PIDPressure", "False", "KubeletHasSufficientPID",
-         "kubelet has sufficient PID available"),
-        ("Ready", "False", "KubeletNotReady", problem) if problem else
-        ("Ready", "True", "KubeletReady", "kubelet is posting ready status"),
-    )  # fmt: skip
+        if "DiskPressure" in pressure
+        else ("DiskPressure", "False", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
+        ("PIDPressure", "False", "KubeletHasSufficientPID", "kubelet has sufficient PID available"),
+        ("Ready", "False", "KubeletNotReady", problem)
+        if problem
+        else ("Ready", "True", "KubeletReady", "kubelet is posting ready status"),
+    )
     conditions = []
     for kind, status, reason, message in table:
         old = get_condition({"status": before}, kind) or {}
         since = old.get("lastTransitionTime") if old.get("status") == status else None
-        conditions.append({
-            "type": kind,
-            "status": status,
-            "reason": reason,
-            "message": message,
-            "lastHeartbeatTime": now,
-            "lastTransitionTime": since or now,
-        })  # fmt: skip
+        conditions.append(
+            {
+                "type": kind,
+                "status": status,
+                "reason": reason,
+                "message": message,
+                "lastHeartbeatTime": now,
+                "lastTransitionTime": since or now,
+            }
+        )
     return conditions
 
 

@@ -123,11 +123,13 @@ class PodMounts:
                 self._attach_since = now
                 names = [volume["name"] for volume in pod["spec"].get("volumes") or ()]
                 self._node.tell(
-                    pod, WARNING, "FailedMount",
+                    pod,
+                    WARNING,
+                    "FailedMount",
                     f"Unable to attach or mount volumes: unmounted volumes=[{' '.join(names)}], "
                     "unattached volumes=[], failed to process volumes=[]: "
                     "timed out waiting for the condition",
-                )  # fmt: skip
+                )
             return _RETRY_SECONDS
         except VolumeNotReady as error:
             self._node.tell(pod, WARNING, "FailedMount", f"MountVolume.SetUp failed: {error}")

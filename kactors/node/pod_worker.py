@@ -474,8 +474,11 @@ class PodWorker:
 
     def _ends_before(self, name: str) -> list[str]:
         """Return the containers that must end before a sidecar: regular and later ones."""
-        sidecars = [container["name"] for container in self.pod["spec"].get("initContainers") or ()
-                    if is_sidecar(container)]  # fmt: skip
+        sidecars = [
+            container["name"]
+            for container in self.pod["spec"].get("initContainers") or ()
+            if is_sidecar(container)
+        ]
         if name not in sidecars:
             return []
         own = [container["name"] for container in self.pod["spec"]["containers"]]

@@ -111,11 +111,17 @@ class NodeRouter:
         """Return the route by this node's Service table; ``local`` is as in `DataPlane.connect`."""
         life = self._life
         destination = route(
-            life.services, life.affinity, self._routing_random, source_ip=packet.source_ip,
+            life.services,
+            life.affinity,
+            self._routing_random,
+            source_ip=packet.source_ip,
             ip=packet.ip,
-            port=packet.port, protocol=packet.protocol, node_ips=self._plane.node_ips,
-            local_source=local, now=self._host.clock.monotonic_ns() / NANOSECONDS,
-        )  # fmt: skip
+            port=packet.port,
+            protocol=packet.protocol,
+            node_ips=self._plane.node_ips,
+            local_source=local,
+            now=self._host.clock.monotonic_ns() / NANOSECONDS,
+        )
         service = destination.service
         if destination.verdict is Verdict.REJECT:
             return Route(packet.source, 0, service, "the Service has no ready endpoints")

@@ -210,13 +210,16 @@ class KubeletServer:
                 {
                     **self._disk(size),
                     "name": name,
-                    **({"pvcRef": {"name": claims[name], "namespace": namespace_of(pod)}}
-                       if name in claims else {}),
+                    **(
+                        {"pvcRef": {"name": claims[name], "namespace": namespace_of(pod)}}
+                        if name in claims
+                        else {}
+                    ),
                 }
                 for name, size in volumes.items()
             ],
             "ephemeral-storage": self._disk(sum(written.values()) + sum(volumes.values())),
-        }  # fmt: skip
+        }
 
     # -- metrics -------------------------------------------------------------------------
 
@@ -255,8 +258,13 @@ class KubeletServer:
         runtime, times = self._life.runtime, self._life.cpu_time
         for pod in self._pods():
             for container in self._running_containers(pod):
-                labels = {"container": container.name, "id": container.id, "image": container.image,
-                          "namespace": namespace_of(pod), "pod": name_of(pod)}  # fmt: skip
+                labels = {
+                    "container": container.name,
+                    "id": container.id,
+                    "image": container.image,
+                    "namespace": namespace_of(pod),
+                    "pod": name_of(pod),
+                }
                 seconds, memory = (
                     times.containers.get(container.id, 0) / 1e9,
                     runtime.usage(container.id)[1],
@@ -266,8 +274,11 @@ class KubeletServer:
                 yield "container_memory_working_set_bytes", "gauge", labels, memory
                 yield "container_fs_usage_bytes", "gauge", labels, runtime.written(container.id)
             for traffic in runtime.traffic(uid_of(pod)):
-                labels = {"interface": traffic.name, "namespace": namespace_of(pod),
-                          "pod": name_of(pod)}  # fmt: skip
+                labels = {
+                    "interface": traffic.name,
+                    "namespace": namespace_of(pod),
+                    "pod": name_of(pod),
+                }
                 for name, number in (
                     ("receive_bytes", traffic.received_bytes),
                     ("receive_errors", traffic.receive_errors),
@@ -302,8 +313,12 @@ class KubeletServer:
         yield self._start_time_sample()
         for pod, counts in self._probes():
             for (container, kind), count in counts.items():
-                labels = {"container": container, "namespace": namespace_of(pod),
-                          "pod": name_of(pod), "probe_type": kind.value.capitalize()}  # fmt: skip
+                labels = {
+                    "container": container,
+                    "namespace": namespace_of(pod),
+                    "pod": name_of(pod),
+                    "probe_type": kind.value.capitalize(),
+                }
                 for result, number in (("successful", count.successful), ("failed", count.failed)):
                     if number:
                         own = {**labels, "pod_uid": uid_of(pod), "result": result}
@@ -376,8 +391,10 @@ def _metrics(samples: Iterable[Sample]) -> Page:
         lines.setdefault(head, []).append(
             f"{name}{{{label_text}}} {number}" if label_text else f"{name} {number}"
         )
-    text = "".join(f"{head}\n" + "".join(f"{sample}\n" for sample in samples)
-                   for head, samples in lines.items())  # fmt: skip
+    text = "".join(
+        f"{head}\n" + "".join(f"{sample}\n" for sample in samples)
+        for head, samples in lines.items()
+    )
     return Page(200, text.encode(), _METRICS)
 
 

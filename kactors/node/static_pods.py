@@ -129,9 +129,12 @@ class StaticPods:
 
 def _mirror_pod_of(pod: Object, node: Object) -> Object:
     owner = {
-        "apiVersion": "v1", "kind": "Node", "name": name_of(node), "uid": uid_of(node),
+        "apiVersion": "v1",
+        "kind": "Node",
+        "name": name_of(node),
+        "uid": uid_of(node),
         "controller": True,
-    }  # fmt: skip
+    }
     metadata = {key: value for key, value in pod["metadata"].items() if key != "uid"}
     annotations = {**metadata["annotations"], MIRROR: uid_of(pod)}
     return {**pod, "metadata": {**metadata, "annotations": annotations, "ownerReferences": [owner]}}

@@ -249,9 +249,12 @@ class VolumeManager:
             "expirationSeconds": wanted.seconds,
             "audiences": [wanted.audience] if wanted.audience else [],
             "boundObjectRef": {
-                "apiVersion": "v1", "kind": "Pod", "name": name_of(pod), "uid": uid_of(pod),
+                "apiVersion": "v1",
+                "kind": "Pod",
+                "name": name_of(pod),
+                "uid": uid_of(pod),
             },
-        }  # fmt: skip
+        }
         request = {
             "apiVersion": "authentication.k8s.io/v1",
             "kind": "TokenRequest",

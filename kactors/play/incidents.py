@@ -73,18 +73,35 @@ def _new_object(api_version: str, kind: str, name: str, **fields: Any) -> Object
 
 _DOWN: Final = "Users report that the shop is down: calls of the Service web fail."
 _WEBHOOK: Final = _new_object(
-    "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "image-policy",
-    webhooks=[{
-        "name": "image-policy.example.com",
-        "clientConfig": {"service": {"namespace": "default", "name": "image-policy"}},
-        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"],
-                   "operations": ["CREATE"]}],
-        "failurePolicy": "Fail", "sideEffects": "None", "admissionReviewVersions": ["v1"],
-        "timeoutSeconds": 5,
-    }],
-)  # fmt: skip
-_QUOTA: Final = _new_object("v1", "ResourceQuota", "team-budget", metadata={"namespace": "default"},
-                        spec={"hard": {"pods": "0"}})  # fmt: skip
+    "admissionregistration.k8s.io/v1",
+    "ValidatingWebhookConfiguration",
+    "image-policy",
+    webhooks=[
+        {
+            "name": "image-policy.example.com",
+            "clientConfig": {"service": {"namespace": "default", "name": "image-policy"}},
+            "rules": [
+                {
+                    "apiGroups": [""],
+                    "apiVersions": ["v1"],
+                    "resources": ["pods"],
+                    "operations": ["CREATE"],
+                }
+            ],
+            "failurePolicy": "Fail",
+            "sideEffects": "None",
+            "admissionReviewVersions": ["v1"],
+            "timeoutSeconds": 5,
+        }
+    ],
+)
+_QUOTA: Final = _new_object(
+    "v1",
+    "ResourceQuota",
+    "team-budget",
+    metadata={"namespace": "default"},
+    spec={"hard": {"pods": "0"}},
+)
 _TAINT: Final = {"spec": {"taints": [{"key": "maintenance", "effect": "NoExecute"}]}}
 _URGENT: Final = _new_object("scheduling.k8s.io/v1", "PriorityClass", "urgent", value=1_000_000)
 _BATCH: Final = deployment(
@@ -94,18 +111,27 @@ _BATCH: Final = deployment(
         "metadata": {"labels": {"app": "batch"}},
         "spec": {
             "priorityClassName": "urgent",
-            "topologySpreadConstraints": [{
-                "maxSkew": 1, "topologyKey": "kubernetes.io/hostname",
-                "whenUnsatisfiable": "DoNotSchedule",
-                "labelSelector": {"matchLabels": {"app": "batch"}},
-            }],
-            "containers": [{"name": "batch", "image": "batch:1",
-                            "resources": {"requests": {"cpu": "3900m"}}}],
+            "topologySpreadConstraints": [
+                {
+                    "maxSkew": 1,
+                    "topologyKey": "kubernetes.io/hostname",
+                    "whenUnsatisfiable": "DoNotSchedule",
+                    "labelSelector": {"matchLabels": {"app": "batch"}},
+                }
+            ],
+            "containers": [
+                {"name": "batch", "image": "batch:1", "resources": {"requests": {"cpu": "3900m"}}}
+            ],
         },
     },
-)  # fmt: skip
-_MEMORY: Final = {"spec": {"template": {"spec": {"containers": [
-    {"name": "web", "resources": {"requests": {"memory": "1Ti"}}}]}}}}  # fmt: skip
+)
+_MEMORY: Final = {
+    "spec": {
+        "template": {
+            "spec": {"containers": [{"name": "web", "resources": {"requests": {"memory": "1Ti"}}}]}
+        }
+    }
+}
 
 INCIDENTS: Final = (
     Incident(
@@ -180,8 +206,12 @@ INCIDENTS: Final = (
 
 def _healthy_cluster() -> Scenario:
     """Return the cluster that all incidents begin with."""
-    web = deployment("web", 6, strategy={"type": "Recreate"},
-                     container={"resources": {"requests": {"cpu": "200m"}}})  # fmt: skip
+    web = deployment(
+        "web",
+        6,
+        strategy={"type": "Recreate"},
+        container={"resources": {"requests": {"cpu": "200m"}}},
+    )
     return Scenario(
         name="incident",
         topology=Topology.of(masters=3, nodes=len(_NODES)),

@@ -142,8 +142,15 @@ class ObjectQuestions:
 
 def _state_of(kind: str, obj: Object) -> str:
     if kind == "pods":
-        names = {"p": "Pending", "c": "ContainerCreating", "r": "Running, not ready",
-                 "R": "Ready", "t": "Terminating", "s": "Succeeded", "f": "Failed"}  # fmt: skip
+        names = {
+            "p": "Pending",
+            "c": "ContainerCreating",
+            "r": "Running, not ready",
+            "R": "Ready",
+            "t": "Terminating",
+            "s": "Succeeded",
+            "f": "Failed",
+        }
         node = (obj.get("spec") or {}).get("nodeName", "")
         return f"{names[pod_state(obj)]} {node}".strip()
     status = obj.get("status") or {}

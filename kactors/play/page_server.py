@@ -21,8 +21,12 @@ from kactors.transport.http.messages import BodyWriter, Header, Response
 from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits
 from kactors.transport.streams import ByteStream
 
-_TYPES: Final = {"html": "text/html", "css": "text/css", "js": "text/javascript",
-                 "svg": "image/svg+xml"}  # fmt: skip
+_TYPES: Final = {
+    "html": "text/html",
+    "css": "text/css",
+    "js": "text/javascript",
+    "svg": "image/svg+xml",
+}
 _SAFE: Final[tuple[Header, ...]] = (
     (
         b"content-security-policy",

@@ -68,12 +68,13 @@ class Picture:
         return {
             "scenario": played.scenario.name,
             "seed": played.seed,
-            "hosts": [[name, zones[name], name in topology.master_names]
-                      for name in played.scenario.hosts],
+            "hosts": [
+                [name, zones[name], name in topology.master_names] for name in played.scenario.hosts
+            ],
             "states": self._host_states(),
             "pods": pods,
             **self.now(),
-        }  # fmt: skip
+        }
 
     def changes(self) -> dict[str, Any]:
         """Return what has changed since the last call."""
@@ -117,12 +118,15 @@ class Picture:
         hosts, nodes = self._played.environment.world.hosts, self._nodes
         masters = self._played.scenario.topology.master_names
         return "".join(
-            "d" if not (machine := hosts[name].machine).up
-            else "p" if machine.paused
-            else "u" if name in masters
+            "d"
+            if not (machine := hosts[name].machine).up
+            else "p"
+            if machine.paused
+            else "u"
+            if name in masters
             else nodes.get(name, "x")
             for name in self._played.scenario.hosts
-        )  # fmt: skip
+        )
 
 
 def event_row(event: Object) -> dict[str, Any]:

@@ -110,8 +110,11 @@ def _field_sources(saved: Scenario, played: PlayedCluster) -> Iterator[str]:
 
 def _example_goals(played: PlayedCluster) -> Iterator[str]:
     """Yield suitable goals as commented-out code."""
-    names = [name for namespace, name in played.environment.truth.objects("deployments")
-             if namespace == "default"]  # fmt: skip
+    names = [
+        name
+        for namespace, name in played.environment.truth.objects("deployments")
+        if namespace == "default"
+    ]
     for name in names[:3]:
         yield f'        # Always("{name} keeps running", Running("{name}", pods=1)),'
         yield f'        # Eventually("all of {name} is ready again", Ready("{name}"), after=10),'

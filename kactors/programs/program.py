@@ -444,10 +444,17 @@ def make_program(
     patches.install()
     file_patches.install()
     return Program(
-        host, name, main, arguments, environment, restart_after,
-        script=script, files=files, directory=working_directory(directory),
+        host,
+        name,
+        main,
+        arguments,
+        environment,
+        restart_after,
+        script=script,
+        files=files,
+        directory=working_directory(directory),
         as_executable=as_executable,
-    )  # fmt: skip
+    )
 
 
 def _make_executable(

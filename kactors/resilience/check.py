@@ -186,10 +186,14 @@ class Check:
 
     def _take_in(self, objects: Iterable[Object]) -> Intake:
         return take_in(
-            objects, namespace=self.namespace, minor=minor_of(self.kubernetes),
-            has_programs=bool(self.images), is_chart=self.lifecycle.is_chart,
-            deployer=self.lifecycle.deployer, table=self.table,
-        )  # fmt: skip
+            objects,
+            namespace=self.namespace,
+            minor=minor_of(self.kubernetes),
+            has_programs=bool(self.images),
+            is_chart=self.lifecycle.is_chart,
+            deployer=self.lifecycle.deployer,
+            table=self.table,
+        )
 
     def _run(
         self,
@@ -210,9 +214,13 @@ class Check:
             if self.chart and self.chart.found:  # each rendering may have new random passwords
                 learn(redactor, self.chart.source.objects)
             trial = run_trial(
-                version, kinds, seed=self.seed, processes=self.processes, boots=boots,
+                version,
+                kinds,
+                seed=self.seed,
+                processes=self.processes,
+                boots=boots,
                 progress=lambda activity: progress(f"{phase}: {activity}"),
-            )  # fmt: skip
+            )
             unfinished.extend(one.reworded(f"{phase}: {one}") for one in trial.cut_off)
             mask_trial(redactor, trial)
             return trial

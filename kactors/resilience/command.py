@@ -56,8 +56,11 @@ from kactors.scenario.path_kinds import STDIN
 
 #: The formats other than JSON, by the names of their options.
 WRITERS: Final[Mapping[str, Callable[[Result], str]]] = {
-    "report": page.draw, "junit": text.junit, "markdown": text.markdown, "sarif": sarif,
-}  # fmt: skip
+    "report": page.draw,
+    "junit": text.junit,
+    "markdown": text.markdown,
+    "sarif": sarif,
+}
 
 
 class BadOptions(KactorsError):

@@ -111,9 +111,15 @@ class Cause(StrEnum):
 
 #: The causes that may be blamed for an outage in any rollout.
 OF_ROLLOUTS: Final = (
-    Cause.STRATEGY, Cause.NO_READINESS, Cause.TOO_FEW_REPLICAS, Cause.ONE_DISK, Cause.PINNED,
-    Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE, Cause.UNKNOWN,
-)  # fmt: skip
+    Cause.STRATEGY,
+    Cause.NO_READINESS,
+    Cause.TOO_FEW_REPLICAS,
+    Cause.ONE_DISK,
+    Cause.PINNED,
+    Cause.DISK_IN_ROLLOUT,
+    Cause.NO_ROOM_FOR_SURGE,
+    Cause.UNKNOWN,
+)
 
 
 def severity_with_helm(major: int) -> Severity:

@@ -13,8 +13,11 @@ OWN_PACKAGES: Final[set[str]] = set()
 _RUNTIMES: Final = ("kactors.runtime.", "trio.", "asyncio.")
 #: These awaitables drive a coroutine or an asynchronous generator, but have no attribute for it.
 _WRAPPERS: Final = (
-    "anext_awaitable", "async_generator_asend", "async_generator_athrow", "coroutine_wrapper",
-)  # fmt: skip
+    "anext_awaitable",
+    "async_generator_asend",
+    "async_generator_athrow",
+    "coroutine_wrapper",
+)
 
 
 def is_users(frame: FrameType) -> bool:

@@ -23,8 +23,13 @@ if TYPE_CHECKING:
 
 #: Mistakes in the client's own code, which must not count as failed operations.
 _MISTAKES: Final = (
-    AssertionError, AttributeError, ImportError, NameError, NotImplementedError, TypeError,
-)  # fmt: skip
+    AssertionError,
+    AttributeError,
+    ImportError,
+    NameError,
+    NotImplementedError,
+    TypeError,
+)
 
 
 @classes.frozen(repr=False)

@@ -91,10 +91,14 @@ class Calls:
     def target(self) -> TrafficTarget:
         """The `TrafficTarget` of these calls."""
         return TrafficTarget(
-            name=self.service, port=self.port, period_seconds=self.period_s,
-            timeout_seconds=self.timeout_s, page=self.path, protocol=self.protocol,
+            name=self.service,
+            port=self.port,
+            period_seconds=self.period_s,
+            timeout_seconds=self.timeout_s,
+            page=self.path,
+            protocol=self.protocol,
             keep_alive=self.keep_alive,
-        )  # fmt: skip
+        )
 
     @property
     def service_key(self) -> tuple[str, str]:

@@ -198,9 +198,14 @@ def _run(
     environment: Mapping[str, str] | None = None,
 ) -> subprocess.CompletedProcess[bytes]:
     return subprocess.run(  # noqa: S603 - the user's own program, without a shell
-        command, capture_output=True, stdin=subprocess.DEVNULL, timeout=timeout, check=False,
-        cwd=folder, env=environment,
-    )  # fmt: skip
+        command,
+        capture_output=True,
+        stdin=subprocess.DEVNULL,
+        timeout=timeout,
+        check=False,
+        cwd=folder,
+        env=environment,
+    )
 
 
 def output_of(

@@ -84,9 +84,15 @@ _SECONDS: Final = (
     "after", "delay", "grace", "high", "low", "mean", "median", "minimum", "spread", "tail",
     "until", "within",
 )  # fmt: skip
-_UNITS: Final = (("_seconds", "seconds"), ("_s", "seconds"), ("_ns", "nanoseconds"),
-                 ("_bytes", "bytes"), ("_milli", "millicores"), ("bytes_per_second", "bytes/s"),
-                 ("ppm", "millionths"))  # fmt: skip
+_UNITS: Final = (
+    ("_seconds", "seconds"),
+    ("_s", "seconds"),
+    ("_ns", "nanoseconds"),
+    ("_bytes", "bytes"),
+    ("_milli", "millicores"),
+    ("bytes_per_second", "bytes/s"),
+    ("ppm", "millionths"),
+)
 
 
 def public_subclasses(*bases: type) -> Iterator[tuple[str, Any]]:

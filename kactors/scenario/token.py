@@ -136,6 +136,12 @@ def token_for(scenario: Scenario, seed: int) -> Token:
     """Return the token of a run with this build."""
     plan, topology = digest_of(scenario), scenario.topology
     return Token(
-        build_id(), scenario.name, seed, plan, scenario.later_seeds, topology.detail, topology.lean,
+        build_id(),
+        scenario.name,
+        seed,
+        plan,
+        scenario.later_seeds,
+        topology.detail,
+        topology.lean,
         timing=scenario.timing or "ideal",
-    )  # fmt: skip
+    )

@@ -231,8 +231,9 @@ def autoscaler(name: str, min_replicas: int, max_replicas: int, *, cpu_percent: 
     return _manifest("autoscaling/v2", "HorizontalPodAutoscaler", name, spec)
 
 
-def job(name: str, completions: int, *, parallelism: int = 5, seconds: float = 5, **spec: Any
-        ) -> Object:  # fmt: skip
+def job(
+    name: str, completions: int, *, parallelism: int = 5, seconds: float = 5, **spec: Any
+) -> Object:
     """Return a Job whose pods succeed after some seconds.
 
     Args:

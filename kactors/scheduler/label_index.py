@@ -104,8 +104,9 @@ class SelectorIndex(Generic[T]):
             return
         self._all.append(item)
         places: Sequence[str] = ("",) if namespaces is None else tuple(dict.fromkeys(namespaces))
-        options = [[(scope, *pair) for scope in places for pair in group]
-                   for group in _wanted(selector)]  # fmt: skip
+        options = [
+            [(scope, *pair) for scope in places for pair in group] for group in _wanted(selector)
+        ]
         # Labels that many selectors want say little: the least wanted ones are taken.
         for key in min(options, key=self._count, default=[(scope,) for scope in places]):
             self._nodes_by_key.setdefault(key, []).append(item)

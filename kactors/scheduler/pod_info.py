@@ -58,9 +58,14 @@ def _with_resize(spec: Object, status: Object) -> Object:
 
 
 _DISKS: Final = (
-    "awsElasticBlockStore", "azureDisk", "cinder", "gcePersistentDisk", "iscsi", "rbd",
+    "awsElasticBlockStore",
+    "azureDisk",
+    "cinder",
+    "gcePersistentDisk",
+    "iscsi",
+    "rbd",
     "portworxVolume",
-)  # fmt: skip
+)
 
 
 @record

@@ -99,9 +99,14 @@ class DaskWorkers:
                     if client.status != "running":
                         raise lost
                     future = client.submit(
-                        _work, function, arguments, size, tuple(preload), _files_of(arguments),
+                        _work,
+                        function,
+                        arguments,
+                        size,
+                        tuple(preload),
+                        _files_of(arguments),
                         pure=False,
-                    )  # fmt: skip
+                    )
                     places[future.key] = first, size
                     running.add(future)
 

@@ -49,8 +49,10 @@ _KACTORS: Final = Path(__file__).parents[1]
 _LISTING_ANY_FOLDER: Final = (f"{_KACTORS}/programs/", f"{_KACTORS}/source_files.py")
 #: The inputs of every run. The variables select the user's modules, and the files of programs.
 _ALWAYS: Final = (
-    _PACKAGE + _KACTORS.name, f"{_VARIABLE}PYTHONPATH", f"{_VARIABLE}KACTORS_SHARED_FOLDERS"
-)  # fmt: skip
+    _PACKAGE + _KACTORS.name,
+    f"{_VARIABLE}PYTHONPATH",
+    f"{_VARIABLE}KACTORS_SHARED_FOLDERS",
+)
 
 #: The log of each recording, which forks share, and the entries that this process has made.
 _logs: list[tuple[IO[bytes], set[str]]] = []

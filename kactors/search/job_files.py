@@ -11,8 +11,15 @@ from kactors.search.user_code import Reference
 YAML_SUFFIXES: Final = (".yaml", ".yml", ".json")
 #: The keys of a scenario whose values can be paths of manifests, without case and separators.
 _PATH_KEYS: Final = (
-    "workload", "setup", "apply", "helmupgrade", "manifests", "previous", "path", "values",
-)  # fmt: skip
+    "workload",
+    "setup",
+    "apply",
+    "helmupgrade",
+    "manifests",
+    "previous",
+    "path",
+    "values",
+)
 _YAML_BEGINS: Final = re.compile(r"(?:[ \t]*(?:#.*|\r)?\n)*apiVersion: kactors\.dev/")
 
 

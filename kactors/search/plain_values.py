@@ -20,8 +20,12 @@ from kactors.faults import FaultPlan
 from kactors.faults.text import from_plain, to_plain
 
 _COLLECTIONS: Final[Mapping[str, Callable[[Any], Any]]] = {
-    "list": list, "set": set, "frozenset": frozenset, "dict": dict, "bytes": bytes,
-}  # fmt: skip
+    "list": list,
+    "set": set,
+    "frozenset": frozenset,
+    "dict": dict,
+    "bytes": bytes,
+}
 
 
 def as_plain(value: Any, home: ModuleType) -> Any:

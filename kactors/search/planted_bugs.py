@@ -103,10 +103,17 @@ class BugHunt(Generic[T, RowT]):
             on_result()
 
         runner.make_runs(
-            function, groups, lambda _: None,
-            kind=self.kind, activity="hunting planted bugs", total=len(groups), results=_RESULTS,
-            preload=[self.kind.__module__], at_once=take, options=options,
-        )  # fmt: skip
+            function,
+            groups,
+            lambda _: None,
+            kind=self.kind,
+            activity="hunting planted bugs",
+            total=len(groups),
+            results=_RESULTS,
+            preload=[self.kind.__module__],
+            at_once=take,
+            options=options,
+        )
 
     def table(self) -> list[RowT]:
         """Return the rows for the results so far."""

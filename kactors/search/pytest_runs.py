@@ -109,9 +109,14 @@ class _InPytest(Subject[Any, PytestOutcome]):
         options += [f"--kactors-accept={value}" for value in self._accepted]
         pytest = subprocess.run(  # noqa: S603 - the user's own test, without a shell
             [sys.executable, "-m", "pytest", "-q", self.name, *options],
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            text=True, errors="replace", check=False, env={**os.environ, TEMPORARY: "1"},
-        )  # fmt: skip
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            errors="replace",
+            check=False,
+            env={**os.environ, TEMPORARY: "1"},
+        )
         output = pytest.stdout.rstrip()
         verdicts = _verdicts_in(folder / "junit.xml")
         findings = [one for part in verdicts for one in part["notices"] if one["kind"] == "finding"]

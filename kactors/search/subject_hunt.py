@@ -131,9 +131,14 @@ class SubjectHunt:
             self._save_at_once(None, check)
         if not is_over:
             runner.make_runs(
-                run_schedules, groups, add_run, kind=Run, total=total, at_once=self._save_at_once,
+                run_schedules,
+                groups,
+                add_run,
+                kind=Run,
+                total=total,
+                at_once=self._save_at_once,
                 preload=self.source.modules(),
-            )  # fmt: skip
+            )
         campaign.complete = runner.complete
         for name, coverage in campaign.coverage.items():
             campaign.coverage[name] = _coverage_of_hunt(campaign, coverage)
@@ -316,10 +321,16 @@ def shrink_in_time(
             on_try(best)
 
         smallest = shrink_schedule(
-            subject, outcome, further=further, cause=cause,
+            subject,
+            outcome,
+            further=further,
+            cause=cause,
             each_run=partial(endless_loops_end, subject.limit_s),
-            runs=runs, progress=note_try, interrupted=note_interrupt, is_late=runner.is_late,
-        )  # fmt: skip
+            runs=runs,
+            progress=note_try,
+            interrupted=note_interrupt,
+            is_late=runner.is_late,
+        )
     if runner.is_late():
         runner.shrinking_cut_short = True
         runner.display.say(f"The time limit has passed: {_NOT_SHRUNK}")

@@ -262,11 +262,15 @@ def _isolation_answer(history: AnyHistory, level: str, began: float, *, all_leve
         "committed": answer.committed,
         "wall_s": round(time.perf_counter() - began, 6),
         "anomalies": [
-            {"name": anomaly.name, "breaks": anomaly.breaks, "text": anomaly.text,
-             "cycle": [transaction.number for transaction, _ in anomaly.cycle]}
+            {
+                "name": anomaly.name,
+                "breaks": anomaly.breaks,
+                "text": anomaly.text,
+                "cycle": [transaction.number for transaction, _ in anomaly.cycle],
+            }
             for anomaly in answer.anomalies
         ],
-    }  # fmt: skip
+    }
     findings = tuple(
         Notice("isolation-anomaly", anomaly.text, anomaly=anomaly.name)
         for anomaly in answer.broken(level)

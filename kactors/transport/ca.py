@@ -58,11 +58,13 @@ class Credentials:
         if f"{self.host.lower()}.key" == CA_KEY:
             raise TlsError(f"{CA_KEY} is the authority's key: choose another name for the host")
         directory.mkdir(parents=True, exist_ok=True)
-        replace_files([
-            NewFile(directory / CA_CERTIFICATE, self.ca_pem, _CERTIFICATE_MODE),
-            NewFile(directory / f"{self.host}.crt", self.certificate_pem, _CERTIFICATE_MODE),
-            NewFile(directory / f"{self.host}.key", self.key_pem, _KEY_MODE),
-        ])  # fmt: skip
+        replace_files(
+            [
+                NewFile(directory / CA_CERTIFICATE, self.ca_pem, _CERTIFICATE_MODE),
+                NewFile(directory / f"{self.host}.crt", self.certificate_pem, _CERTIFICATE_MODE),
+                NewFile(directory / f"{self.host}.key", self.key_pem, _KEY_MODE),
+            ]
+        )
 
 
 def _load_signing_key(
@@ -193,9 +195,14 @@ class Authority:
         """
         key = ec.generate_private_key(ec.SECP256R1())
         certificate = self._sign(
-            host, key.public_key(), now=now, lifetime=lifetime, addresses=addresses, names=names,
+            host,
+            key.public_key(),
+            now=now,
+            lifetime=lifetime,
+            addresses=addresses,
+            names=names,
             organizations=organizations,
-        )  # fmt: skip
+        )
         return Credentials(
             host, _certificate_pem(certificate), private_key_pem(key), self.certificate_pem
         )

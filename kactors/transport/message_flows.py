@@ -41,10 +41,16 @@ _CONTROL: Final = 70
 _WINDOW: Final = 3
 #: The messages by which streams look after themselves. A real connection with idle watches sends
 #: nothing, so they must not make it back off during a cut. Streams repeat them anyway.
-_UPKEEP: Final = frozenset({
-    Kind.STREAM_OPEN, Kind.STREAM_HEARTBEAT, Kind.STREAM_CREDIT, Kind.STREAM_RESEND,
-    Kind.STREAM_LEAVE, Kind.STREAM_CONFIRM,
-})  # fmt: skip
+_UPKEEP: Final = frozenset(
+    {
+        Kind.STREAM_OPEN,
+        Kind.STREAM_HEARTBEAT,
+        Kind.STREAM_CREDIT,
+        Kind.STREAM_RESEND,
+        Kind.STREAM_LEAVE,
+        Kind.STREAM_CONFIRM,
+    }
+)
 #: The messages of the end that has opened a connection, and that gives it up.
 _FROM_CLIENT: Final = frozenset({Kind.SEND, Kind.REQUEST, Kind.CANCEL})
 #: Source: apimachinery ``pkg/util/net/http.go``, `pingTimeoutSeconds`.

@@ -59,9 +59,13 @@ class Admission:
             return obj, ""
         admitted: Object = deep_copy(obj)
         request = AdmissionRequest(
-            Operation.CREATE, _USER, REGISTRY.of_kind("v1", obj["kind"]),
-            namespace=namespace_of(obj), name=name_of(obj), object=admitted,
-        )  # fmt: skip
+            Operation.CREATE,
+            _USER,
+            REGISTRY.of_kind("v1", obj["kind"]),
+            namespace=namespace_of(obj),
+            name=name_of(obj),
+            object=admitted,
+        )
         try:
             for plugin in plugins:
                 _run_without_waiting(plugin.admit(request))

@@ -292,10 +292,14 @@ def compared(first: Arrangement, other: Arrangement) -> Comparison:
     """Return the comparison of two placements."""
     against, config = other.figures(), first.figures()
     rows: list[dict[str, Any]] = [
-        {"figure": label_of(name)[0], "against": against.get(name, 0.0),
-         "config": config.get(name, 0.0), "unit": label_of(name)[1]}
+        {
+            "figure": label_of(name)[0],
+            "against": against.get(name, 0.0),
+            "config": config.get(name, 0.0),
+            "unit": label_of(name)[1],
+        }
         for name in against | config
-    ]  # fmt: skip
+    ]
     pending = {"against": len(other.pending), "config": len(first.pending)}
     # The rows of resources come after this one, whose place programs may rely on.
     rows.insert(len(FIGURES), {"figure": "pending pods", **pending, "unit": "pods"})
@@ -303,6 +307,13 @@ def compared(first: Arrangement, other: Arrangement) -> Comparison:
         {"pod": pod, "from": there or "(pending)", "to": here or "(pending)"}
         for pod, (here, there) in first.moved(other).items()
     ]
-    rows.append({"figure": "pods on another node", "against": 0, "config": len(moved),
-                 "unit": "pods", "moved": moved})  # fmt: skip
+    rows.append(
+        {
+            "figure": "pods on another node",
+            "against": 0,
+            "config": len(moved),
+            "unit": "pods",
+            "moved": moved,
+        }
+    )
     return Comparison(rows, notes=first.notes)

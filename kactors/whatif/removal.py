@@ -62,10 +62,12 @@ def removable_nodes(cluster: DumpedCluster) -> Table:
         name = name_of(node)
         obstacle = _obstacle(node, pods[name], budgets) or _try_to_empty(trial, node, pods, name)
         rows[name] = {
-            "node": name, "pods": len(pods[name]) if obstacle else 0,
-            "requested": f"{load.get(name, 0.0):.0%}", "removable": "no" if obstacle else "yes",
+            "node": name,
+            "pods": len(pods[name]) if obstacle else 0,
+            "requested": f"{load.get(name, 0.0):.0%}",
+            "removable": "no" if obstacle else "yes",
             "reason": obstacle,
-        }  # fmt: skip
+        }
     removable = [name for name, row in rows.items() if row["removable"] == "yes"]
     summary = f"{len(removable)} of {len(rows)} nodes could be removed together"
     conclusion = f"{summary}: {', '.join(removable)}" if removable else "no node could be removed"

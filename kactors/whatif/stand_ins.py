@@ -33,14 +33,18 @@ _SPEC: Final = (
     "tolerations", "topologySpreadConstraints",
 )  # fmt: skip
 _NODE_TERMS: Final = (
-    "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution",
+    "affinity",
+    "nodeAffinity",
+    "requiredDuringSchedulingIgnoredDuringExecution",
     "nodeSelectorTerms",
-)  # fmt: skip
+)
 #: Labels that differ between the pods of one controller: set by name, and by the node's place.
 _OF_ONE_POD: Final = (
-    "apps.kubernetes.io/pod-index", "statefulset.kubernetes.io/pod-name",
-    "topology.kubernetes.io/region", "topology.kubernetes.io/zone",
-)  # fmt: skip
+    "apps.kubernetes.io/pod-index",
+    "statefulset.kubernetes.io/pod-name",
+    "topology.kubernetes.io/region",
+    "topology.kubernetes.io/zone",
+)
 #: The label by which a stand-in for a controller finds its pods, whatever labels they have.
 _OWNER: Final = "whatif.kactors.dev/owner"
 

@@ -75,10 +75,14 @@ def _outage_lines(answer: OutageReport) -> Iterator[str]:
     if answer.workloads:
         yield "Workloads with too few ready pods:"
         yield from _first_rows(
-            {"workload": outage.workload, "pods": outage.pods, "fewest_ready": outage.fewest,
-             "duration": _duration(outage.seconds)}
+            {
+                "workload": outage.workload,
+                "pods": outage.pods,
+                "fewest_ready": outage.fewest,
+                "duration": _duration(outage.seconds),
+            }
             for outage in answer.workloads
-        )  # fmt: skip
+        )
     after = answer.recovered_s
     yield (
         "Not everything has recovered."
@@ -126,12 +130,15 @@ def _eviction_lines(answer: EvictionReport) -> Iterator[str]:
     )
     yield str(
         Table(
-            {"figure": label, "before": figure_text(answer.before[name], unit),
-             "after": figure_text(answer.after.get(name, 0.0), unit)}
+            {
+                "figure": label,
+                "before": figure_text(answer.before[name], unit),
+                "after": figure_text(answer.after.get(name, 0.0), unit),
+            }
             for name in answer.before
             for label, unit in [label_of(name)]
         )
-    )  # fmt: skip
+    )
 
 
 def _load_lines(answer: LoadReport) -> Iterator[str]:
@@ -142,12 +149,15 @@ def _load_lines(answer: LoadReport) -> Iterator[str]:
     )
     yield str(
         Table(
-            {"work": part.name, "per_second": f"{part.per_second:,.2f}",
-             "cores": f"{part.cores:.3f}",
-             "share": f"{part.share:4.0%} {'#' * round(part.share * _BAR_WIDTH)}"}
+            {
+                "work": part.name,
+                "per_second": f"{part.per_second:,.2f}",
+                "cores": f"{part.cores:.3f}",
+                "share": f"{part.share:4.0%} {'#' * round(part.share * _BAR_WIDTH)}",
+            }
             for part in answer.consumers[:_CONSUMERS_MAX]
         )
-    )  # fmt: skip
+    )
     if answer.measured_apiserver_cores is not None:
         yield (
             f"API servers need {answer.apiserver_cores:.2f} cores by these costs, and have used "
@@ -169,14 +179,20 @@ def _load_lines(answer: LoadReport) -> Iterator[str]:
     yield ""
     yield str(
         Table(
-            {"case": case.case, "nodes": f"{case.nodes:,}", "pods": f"{case.pods:,}",
-             "agents": f"{case.agents:,}", "cpu": _percent_text(case.cpu_share),
-             "one_lost": _percent_text(case.cpu_share_one_lost),
-             "memory": f"{case.memory_gib:,.1f} GiB",
-             "at_restart": f"{case.restart_memory_gib:,.1f} GiB", "verdict": case.verdict}
+            {
+                "case": case.case,
+                "nodes": f"{case.nodes:,}",
+                "pods": f"{case.pods:,}",
+                "agents": f"{case.agents:,}",
+                "cpu": _percent_text(case.cpu_share),
+                "one_lost": _percent_text(case.cpu_share_one_lost),
+                "memory": f"{case.memory_gib:,.1f} GiB",
+                "at_restart": f"{case.restart_memory_gib:,.1f} GiB",
+                "verdict": case.verdict,
+            }
             for case in answer.cases
         )
-    )  # fmt: skip
+    )
 
 
 def _percent_text(share: float | None) -> str:

@@ -19,9 +19,15 @@ from kactors.controllers.statefulset.identity import claims_of, first_ordinal, n
 
 #: The kinds that create pods.
 WORKLOADS: Final = (
-    "CronJob", "DaemonSet", "Deployment", "Job", "Pod", "ReplicaSet", "ReplicationController",
+    "CronJob",
+    "DaemonSet",
+    "Deployment",
+    "Job",
+    "Pod",
+    "ReplicaSet",
+    "ReplicationController",
     "StatefulSet",
-)  # fmt: skip
+)
 
 
 def with_defaults(obj: Object) -> Object:

@@ -191,8 +191,13 @@ def unpack_value(data: bytes, registry: Registry, limits: Limits) -> Any:
     except WireError:
         raise
     except (
-        ValueError, TypeError, LookupError, OverflowError, RecursionError, UnpackException,
-    ) as problem:  # fmt: skip
+        ValueError,
+        TypeError,
+        LookupError,
+        OverflowError,
+        RecursionError,
+        UnpackException,
+    ) as problem:
         raise Malformed(f"the value cannot be decoded: {problem!r}") from problem
 
 

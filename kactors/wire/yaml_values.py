@@ -131,8 +131,9 @@ class _GoParser(yaml.reader.Reader, yaml.scanner.Scanner, yaml.parser.Parser):
     """
 
     ESCAPE_REPLACEMENTS = {  # type: ignore[misc]  # noqa: RUF012 - as the base class has it
-        **yaml.scanner.Scanner.ESCAPE_REPLACEMENTS, "'": "'"
-    }  # fmt: skip
+        **yaml.scanner.Scanner.ESCAPE_REPLACEMENTS,
+        "'": "'",
+    }
 
     def __init__(self, text: str) -> None:
         yaml.reader.Reader.__init__(self, text)

@@ -221,6 +221,13 @@ def compare(recording: Recording, simulations: int = SIMULATIONS) -> Result:
     }
     verdict = next((word for word, applies in found.items() if applies), "same")
     return Result(
-        recording.name, verdict, *lengths, best.steps, *runs,
-        confirmed, unconfirmed, by_chance, sorted(best.accepted),
-    )  # fmt: skip
+        recording.name,
+        verdict,
+        *lengths,
+        best.steps,
+        *runs,
+        confirmed,
+        unconfirmed,
+        by_chance,
+        sorted(best.accepted),
+    )

@@ -81,10 +81,17 @@ def request_for(action: Action, namespace: str = "") -> Request:
         namespace = ""
     query = {"fieldManager": "user"} if verb in {"create", "update", "patch"} else {}
     return Request(
-        verb, group, version, resource, namespace, action.get("name", ""), action.get("sub", ""),
-        query | action.get("query", {}), action.get("body"),
+        verb,
+        group,
+        version,
+        resource,
+        namespace,
+        action.get("name", ""),
+        action.get("sub", ""),
+        query | action.get("query", {}),
+        action.get("body"),
         _PATCH_TYPES[action["how"]] if verb == "patch" else "",
-    )  # fmt: skip
+    )
 
 
 def _pod_status(pod: Object, state: str, address: str) -> Object:

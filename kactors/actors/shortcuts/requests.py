@@ -55,8 +55,16 @@ class Call:
     """
 
     __slots__ = (
-        "flow", "header", "is_timed", "message", "peer", "scope", "timeout_at", "waiter", "way",
-    )  # fmt: skip
+        "flow",
+        "header",
+        "is_timed",
+        "message",
+        "peer",
+        "scope",
+        "timeout_at",
+        "waiter",
+        "way",
+    )
 
     def __init__(
         self, way: Way, header: Envelope, message: Any, waiter: SimWaiter, timeout_at: float

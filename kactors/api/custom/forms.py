@@ -33,8 +33,18 @@ class Form:
         has_defaults: whether there is a default anywhere in it.
     """
 
-    __slots__ = ("_default", "_embedded", "_has_default", "_is_lenient", "_items", "_nullable",
-                 "_others", "_preserves", "_properties", "has_defaults")  # fmt: skip
+    __slots__ = (
+        "_default",
+        "_embedded",
+        "_has_default",
+        "_is_lenient",
+        "_items",
+        "_nullable",
+        "_others",
+        "_preserves",
+        "_properties",
+        "has_defaults",
+    )
 
     def __init__(self, schema: Object, *, is_lenient: bool = False) -> None:
         self.has_defaults: bool

@@ -159,8 +159,9 @@ class _JsonPathParser:
         match = _SLICE.fullmatch(inside)
         if match is None:
             raise MalformedPath(f"invalid array index {inside}")
-        start, stop, step = (None if part in (None, "", ":") else int(part.lstrip(":"))
-                             for part in match.groups())  # fmt: skip
+        start, stop, step = (
+            None if part in (None, "", ":") else int(part.lstrip(":")) for part in match.groups()
+        )
         return [_slice_step(start, stop, step, single=match[2] is None)]
 
     def _parse_filter(self) -> Step:

@@ -378,9 +378,13 @@ class RuleCheck:
                 warnings.append(str(error))
 
     def _violation_error(
-        self, rule: CompiledRule, variables: Mapping[str, Any], value: Any, path: str,
+        self,
+        rule: CompiledRule,
+        variables: Mapping[str, Any],
+        value: Any,
+        path: str,
         account: "_Account",
-    ) -> FieldError:  # fmt: skip
+    ) -> FieldError:
         source = rule.source
         message = ""
         if rule.message is not None:

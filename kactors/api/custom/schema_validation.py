@@ -27,8 +27,11 @@ from kactors.api.objects import Object
 
 _TYPES: Final = ("array", "boolean", "integer", "number", "object", "string")
 _REASONS: Final = (
-    "FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"
-)  # fmt: skip
+    "FieldValueDuplicate",
+    "FieldValueForbidden",
+    "FieldValueInvalid",
+    "FieldValueRequired",
+)
 #: The fields allowed at the root of a schema with a status subresource.
 _AT_ROOT: Final = {
     "description": "Description", "type": "Type", "format": "Format", "title": "Title",

@@ -15,8 +15,11 @@ _PRESERVE: Final = "x-kubernetes-preserve-unknown-fields"
 _EMBEDDED: Final = "x-kubernetes-embedded-resource"
 _INT_OR_STRING: Final = "x-kubernetes-int-or-string"
 _TWO_TYPES: Final = [{"type": "integer"}, {"type": "string"}]
-_LEVELS: Final = {"root": "at the root", "item": "for specified array items",
-                  "field": "for specified object fields"}  # fmt: skip
+_LEVELS: Final = {
+    "root": "at the root",
+    "item": "for specified array items",
+    "field": "for specified object fields",
+}
 
 
 #: The fields forbidden in nested value validations: (name, error).
@@ -217,9 +220,12 @@ def _completeness(
         return
     if checks.get("items") is not None:
         yield from _completeness(
-            checks["items"], schema.get("items"), f"{path}.items", f"{checks_path}.items",
+            checks["items"],
+            schema.get("items"),
+            f"{path}.items",
+            f"{checks_path}.items",
             nested=True,
-        )  # fmt: skip
+        )
     properties = schema.get("properties") or {}
     for name, inner in (checks.get("properties") or {}).items():
         step = f".properties[{name}]"
@@ -246,11 +252,18 @@ _RULE_FIELDS: Final[Mapping[str, Any]] = {
     "OptionalOldSelf": None,
 }  # fmt: skip
 _COLUMN_FIELDS: Final[Mapping[str, Any]] = {
-    "Name": "", "Type": "", "Format": "", "Description": "", "Priority": 0, "JSONPath": "",
-}  # fmt: skip
+    "Name": "",
+    "Type": "",
+    "Format": "",
+    "Description": "",
+    "Priority": 0,
+    "JSONPath": "",
+}
 _SCALE_FIELDS: Final[Mapping[str, Any]] = {
-    "SpecReplicasPath": "", "StatusReplicasPath": "", "LabelSelectorPath": None,
-}  # fmt: skip
+    "SpecReplicasPath": "",
+    "StatusReplicasPath": "",
+    "LabelSelectorPath": None,
+}
 _JSON_NAMES: Final = {
     "ID": "id", "Schema": "$schema", "Ref": "$ref", "JSONPath": "jsonPath",
     "XPreserveUnknownFields": "x-kubernetes-preserve-unknown-fields",

@@ -67,8 +67,14 @@ class Result:
         self.count += other.count
 
 
-_KINDS: Final = {str: "string", bool: "boolean", float: "number", list: "array", dict: "object",
-                 type(None): "null"}  # fmt: skip
+_KINDS: Final = {
+    str: "string",
+    bool: "boolean",
+    float: "number",
+    list: "array",
+    dict: "object",
+    type(None): "null",
+}
 
 
 def _json_type_of(value: Any) -> str:
@@ -97,7 +103,7 @@ class Validator:
         "_schema",
         "_types",
         "schema",
-    )  # fmt: skip
+    )
 
     def __init__(self, schema: Object) -> None:
         self.schema = schema
@@ -126,8 +132,10 @@ class Validator:
             result.count += 1
 
         self._by_kind: dict[str, Check] = {
-            "string": text, "integer": check_number, "number": check_number
-        }  # fmt: skip
+            "string": text,
+            "integer": check_number,
+            "number": check_number,
+        }
 
     def errors(self, value: Any, old: OldValue | None = None, prefix: str = "") -> list[FieldError]:
         """Return the errors in a value.
@@ -444,8 +452,14 @@ def _accessor_error(path: str, accessor: str, value: Any, wanted: str, at: int) 
 
 
 def _go_type(value: Any) -> str:
-    names = {str: "string", bool: "bool", int: "int64", float: "float64", list: "[]interface {}",
-             dict: "map[string]interface {}"}  # fmt: skip
+    names = {
+        str: "string",
+        bool: "bool",
+        int: "int64",
+        float: "float64",
+        list: "[]interface {}",
+        dict: "map[string]interface {}",
+    }
     return names.get(type(value), "<nil>")
 
 

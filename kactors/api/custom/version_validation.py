@@ -27,8 +27,15 @@ from kactors.api.objects import Object
 
 _COLUMN_TYPES: Final = ("boolean", "date", "integer", "number", "string")
 _COLUMN_FORMATS: Final = (
-    "byte", "date", "date-time", "double", "float", "int32", "int64", "password"
-)  # fmt: skip
+    "byte",
+    "date",
+    "date-time",
+    "double",
+    "float",
+    "int32",
+    "int64",
+    "password",
+)
 _TYPES: Final = ("array", "boolean", "integer", "number", "object", "string")
 _SELECTABLE_MAX: Final = 8
 _UNSET: Final = "`version.schema.openAPIV3Schema` is not included"

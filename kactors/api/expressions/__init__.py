@@ -20,8 +20,17 @@ from kactors.api.expressions.parser import parse
 from kactors.api.expressions.types import DYN, Declared, Type
 from kactors.api.expressions.values import type_of
 
-__all__ = ["EXTRA", "CompilationError", "ExpressionError", "available", "check_expression",
-           "evaluate", "find_fault", "find_type_fault", "read_version"]  # fmt: skip
+__all__ = [
+    "EXTRA",
+    "CompilationError",
+    "ExpressionError",
+    "available",
+    "check_expression",
+    "evaluate",
+    "find_fault",
+    "find_type_fault",
+    "read_version",
+]
 
 EXTRA: Final = "kactors[cel]"
 """The extra that expressions have once needed."""

@@ -243,9 +243,22 @@ def _method(name: str) -> Callable[..., Any]:
     return lambda asked, *args: getattr(asked, name)(*args)
 
 
-_OF_AUTHORIZER: Final = ("allowed", "check", "error", "errored", "fieldSelector", "group",
-                         "labelSelector", "name", "namespace", "path", "reason", "resource",
-                         "serviceAccount", "subresource")  # fmt: skip
+_OF_AUTHORIZER: Final = (
+    "allowed",
+    "check",
+    "error",
+    "errored",
+    "fieldSelector",
+    "group",
+    "labelSelector",
+    "name",
+    "namespace",
+    "path",
+    "reason",
+    "resource",
+    "serviceAccount",
+    "subresource",
+)
 KUBERNETES_FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "quantity": _to_quantity,
     "isQuantity": _as_predicate(_to_quantity),

@@ -53,9 +53,15 @@ class _Maker:
         return CreateList(list(items), offset=self._offset)
 
     def loop(
-        self, over: Node, names: tuple[str, str], start: Node, condition: Node, step: Node,
-        result: Node | None = None, accumulator: str = RESULT,
-    ) -> Node:  # fmt: skip
+        self,
+        over: Node,
+        names: tuple[str, str],
+        start: Node,
+        condition: Node,
+        step: Node,
+        result: Node | None = None,
+        accumulator: str = RESULT,
+    ) -> Node:
         result = result or self.result
         return Comprehension(
             over, *names, accumulator, start, condition, step, result, offset=self._offset

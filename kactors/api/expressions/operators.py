@@ -278,9 +278,20 @@ def _to_string(value: Any) -> str:
 
 
 def _to_bool(value: Any) -> bool:
-    known = {"1": True, "t": True, "T": True, "TRUE": True, "true": True, "True": True,
-             "0": False, "f": False, "F": False, "FALSE": False, "false": False,
-             "False": False}  # fmt: skip
+    known = {
+        "1": True,
+        "t": True,
+        "T": True,
+        "TRUE": True,
+        "true": True,
+        "True": True,
+        "0": False,
+        "f": False,
+        "F": False,
+        "FALSE": False,
+        "false": False,
+        "False": False,
+    }
     if isinstance(value, bool):
         return value
     if value not in known:

@@ -263,10 +263,13 @@ class PodTemplateStrategy(Strategy):
 
 
 REPLICATION_CONTROLLER = served(
-    "v1 replicationcontrollers", ReplicationControllerStrategy(),
-    short_names=("rc",), categories=("all",), storage_prefix="controllers",
+    "v1 replicationcontrollers",
+    ReplicationControllerStrategy(),
+    short_names=("rc",),
+    categories=("all",),
+    storage_prefix="controllers",
     field_labels={"status.replicas": text_at("status", "replicas", absent="0")},
-)  # fmt: skip
+)
 POD_TEMPLATE = served("v1 podtemplates", PodTemplateStrategy())
 
 

@@ -59,9 +59,11 @@ class HorizontalPodAutoscalerStrategy(Strategy):
 
 
 HORIZONTAL_POD_AUTOSCALER = served(
-    "autoscaling/v2 horizontalpodautoscalers", HorizontalPodAutoscalerStrategy(),
-    short_names=("hpa",), categories=("all",),
-)  # fmt: skip
+    "autoscaling/v2 horizontalpodautoscalers",
+    HorizontalPodAutoscalerStrategy(),
+    short_names=("hpa",),
+    categories=("all",),
+)
 
 
 _PREFIX: Final = "autoscaling.alpha.kubernetes.io/"
@@ -262,7 +264,9 @@ def _converted_autoscaler(
 
 
 HORIZONTAL_POD_AUTOSCALER_V1 = served(
-    "autoscaling/v1 horizontalpodautoscalers", HORIZONTAL_POD_AUTOSCALER.strategy,
-    short_names=("hpa",), categories=("all",),
+    "autoscaling/v1 horizontalpodautoscalers",
+    HORIZONTAL_POD_AUTOSCALER.strategy,
+    short_names=("hpa",),
+    categories=("all",),
     conversion=Conversion(HORIZONTAL_POD_AUTOSCALER, to_newer, to_older),
-)  # fmt: skip
+)

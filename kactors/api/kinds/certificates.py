@@ -95,9 +95,11 @@ class CertificateSigningRequestStrategy(Strategy):
 
 
 CERTIFICATE_SIGNING_REQUEST = served(
-    "certificates.k8s.io/v1 certificatesigningrequests", CertificateSigningRequestStrategy(),
-    short_names=("csr",), field_labels={"spec.signerName": text_at("spec", "signerName")},
-)  # fmt: skip
+    "certificates.k8s.io/v1 certificatesigningrequests",
+    CertificateSigningRequestStrategy(),
+    short_names=("csr",),
+    field_labels={"spec.signerName": text_at("spec", "signerName")},
+)
 
 
 def _validate_bundle(bundle: Object, old: Object | None = None) -> list[FieldError]:
@@ -118,9 +120,10 @@ class ClusterTrustBundleStrategy(Strategy):
 
 
 CLUSTER_TRUST_BUNDLE = served(
-    "certificates.k8s.io/v1 clustertrustbundles", ClusterTrustBundleStrategy(),
+    "certificates.k8s.io/v1 clustertrustbundles",
+    ClusterTrustBundleStrategy(),
     field_labels={"spec.signerName": text_at("spec", "signerName")},
-)  # fmt: skip
+)
 
 
 class PodCertificateRequestStrategy(Strategy):
@@ -136,8 +139,9 @@ class PodCertificateRequestStrategy(Strategy):
 
 
 POD_CERTIFICATE_REQUEST = served(
-    "certificates.k8s.io/v1 podcertificaterequests", PodCertificateRequestStrategy(),
+    "certificates.k8s.io/v1 podcertificaterequests",
+    PodCertificateRequestStrategy(),
     field_labels={
         f"spec.{name}": text_at("spec", name) for name in ("signerName", "podName", "nodeName")
     },
-)  # fmt: skip
+)

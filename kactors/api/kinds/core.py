@@ -164,9 +164,11 @@ class NamespaceStrategy(Strategy):
 
 
 NAMESPACE = served(
-    "v1 namespaces", NamespaceStrategy(), short_names=("ns",),
+    "v1 namespaces",
+    NamespaceStrategy(),
+    short_names=("ns",),
     field_labels={"status.phase": text_at("status", "phase")},
-)  # fmt: skip
+)
 
 
 class NodeStrategy(Strategy):
@@ -208,10 +210,13 @@ class NodeStrategy(Strategy):
 
 
 NODE = served(
-    "v1 nodes", NodeStrategy(), short_names=("no",), storage_prefix="minions",
+    "v1 nodes",
+    NodeStrategy(),
+    short_names=("no",),
+    storage_prefix="minions",
     connects=(Subresource("proxy", "NodeProxyOptions", verbs=PROXIED),),
     field_labels={"spec.unschedulable": text_at("spec", "unschedulable", absent="false")},
-)  # fmt: skip
+)
 
 
 _REFERENCE = ("kind", "namespace", "name", "uid", "apiVersion", "resourceVersion", "fieldPath")
@@ -247,7 +252,8 @@ def _event_source(event: Object) -> str:
 
 
 EVENT = served(
-    "v1 events", EventStrategy(),
+    "v1 events",
+    EventStrategy(),
     short_names=("ev",),
     field_labels={
         **{f"involvedObject.{name}": text_at("involvedObject", name) for name in _REFERENCE},
@@ -256,7 +262,7 @@ EVENT = served(
         "source": _event_source,
         "type": text_at("type"),
     },
-)  # fmt: skip
+)
 
 
 def _rename_event_fields(event: Object, names: dict[str, str], api_version: str) -> Object:
@@ -265,7 +271,9 @@ def _rename_event_fields(event: Object, names: dict[str, str], api_version: str)
 
 
 EVENT_V1 = served(
-    "events.k8s.io/v1 events", EventStrategy(), short_names=("ev",),
+    "events.k8s.io/v1 events",
+    EventStrategy(),
+    short_names=("ev",),
     conversion=Conversion(
         attrs.evolve(EVENT, strategy=NewEventStrategy()),
         lambda event: _rename_event_fields(event, _OLDER_NAMES, "v1"),
@@ -281,7 +289,7 @@ EVENT_V1 = served(
         "reportingController": text_at("reportingController"),
         "type": text_at("type"),
     },
-)  # fmt: skip
+)
 
 
 class ResourceQuotaStrategy(Strategy):

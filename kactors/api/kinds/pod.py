@@ -97,8 +97,10 @@ class PodStrategy(Strategy):
 
     def early_warnings(self, obj: Object) -> list[str]:
         """Return warnings about AppArmor profiles that are only in annotations."""
-        return [f"metadata.annotations[{key}]: {APP_ARMOR_WARNING}"
-                for key, _, _ in _profiles_to_take(obj)]  # fmt: skip
+        return [
+            f"metadata.annotations[{key}]: {APP_ARMOR_WARNING}"
+            for key, _, _ in _profiles_to_take(obj)
+        ]
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         """Restore the owner references and the QoS class, too."""
@@ -202,7 +204,10 @@ def _match_addresses(status: Object) -> None:
 
 _STREAMED = ("create", "get")
 POD = served(
-    "v1 pods", PodStrategy(), short_names=("po",), categories=("all",),
+    "v1 pods",
+    PodStrategy(),
+    short_names=("po",),
+    categories=("all",),
     connects=(
         Subresource("attach", "PodAttachOptions", verbs=_STREAMED),
         Subresource("exec", "PodExecOptions", verbs=_STREAMED),
@@ -220,4 +225,4 @@ POD = served(
         "status.podIPs": lambda _: "",  # upstream accepts the label, but gives it no value
         "status.nominatedNodeName": text_at("status", "nominatedNodeName"),
     },
-)  # fmt: skip
+)

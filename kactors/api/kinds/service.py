@@ -162,14 +162,17 @@ def _drop_unchanged(after: Object, before: Object, *names: str) -> None:
 
 
 SERVICE = served(
-    "v1 services", ServiceStrategy(), short_names=("svc",), categories=("all",),
+    "v1 services",
+    ServiceStrategy(),
+    short_names=("svc",),
+    categories=("all",),
     storage_prefix="services/specs",
     connects=(Subresource("proxy", "ServiceProxyOptions", verbs=PROXIED),),
     field_labels={
         "spec.clusterIP": text_at("spec", "clusterIP"),
         "spec.type": text_at("spec", "type"),
     },
-)  # fmt: skip
+)
 
 
 # Endpoints and EndpointSlice.

@@ -27,9 +27,18 @@ from kactors.api.patch.strategic import apply_strategic_patch as apply_strategic
 from kactors.api.patch.two_way import create_strategic_patch as create_strategic_patch
 from kactors.api.schema.conform import json_type
 
-__all__ = ["JSON", "MERGE", "STRATEGIC", "apply_json_patch", "apply_merge_patch", "apply_patch",
-           "apply_strategic_patch", "create_json_patch", "create_merge_patch",
-           "create_strategic_patch"]  # fmt: skip
+__all__ = [
+    "JSON",
+    "MERGE",
+    "STRATEGIC",
+    "apply_json_patch",
+    "apply_merge_patch",
+    "apply_patch",
+    "apply_strategic_patch",
+    "create_json_patch",
+    "create_merge_patch",
+    "create_strategic_patch",
+]
 
 JSON = "application/json-patch+json"
 MERGE = "application/merge-patch+json"

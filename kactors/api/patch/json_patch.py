@@ -18,8 +18,14 @@ _MISSING: Final = "missing value"
 
 
 #: The names of JSON types in the messages of Go's decoder.
-_KINDS: Final = {bool: "bool", int: "number", float: "number", str: "string", list: "array",
-                 dict: "object"}  # fmt: skip
+_KINDS: Final = {
+    bool: "bool",
+    int: "number",
+    float: "number",
+    str: "string",
+    list: "array",
+    dict: "object",
+}
 _NUMBER: Final = re.compile(r"[+-]?[0-9]+")
 
 

@@ -286,8 +286,14 @@ def _list(value: Any) -> list[Any]:
     return value
 
 
-_GO_TYPES: Final = {bool: "bool", int: "int64", float: "float64", str: "string",
-                    dict: "map[string]interface {}", type(None): "%!s(<nil>)"}  # fmt: skip
+_GO_TYPES: Final = {
+    bool: "bool",
+    int: "int64",
+    float: "float64",
+    str: "string",
+    dict: "map[string]interface {}",
+    type(None): "%!s(<nil>)",
+}
 
 
 Ranks: TypeAlias = dict[Hashable, int]

@@ -29,9 +29,11 @@ from kactors.api.volume_binding import default_storage_class
 
 _ROLE: Final = "node-role.kubernetes.io/"
 _MODES: Final = {
-    "ReadWriteOnce": "RWO", "ReadOnlyMany": "ROX", "ReadWriteMany": "RWX",
+    "ReadWriteOnce": "RWO",
+    "ReadOnlyMany": "ROX",
+    "ReadWriteMany": "RWX",
     "ReadWriteOncePod": "RWOP",
-}  # fmt: skip
+}
 
 
 def _node_status_cell(node: Object, now_ns: int) -> str:

@@ -146,9 +146,18 @@ class _Mistyped(Exception):
         self.place = location
 
 
-_WANTED = {"s": "string", "i": "int32", "l": "int64", "f": "float64", "b": "bool", "y": "[]uint8",
-           "q": "resource.Quantity", "t": "v1.Time", "u": "v1.MicroTime",
-           "x": "int32"}  # fmt: skip
+_WANTED = {
+    "s": "string",
+    "i": "int32",
+    "l": "int64",
+    "f": "float64",
+    "b": "bool",
+    "y": "[]uint8",
+    "q": "resource.Quantity",
+    "t": "v1.Time",
+    "u": "v1.MicroTime",
+    "x": "int32",
+}
 
 
 def _go_type(kind: str) -> str:

@@ -172,9 +172,10 @@ _METADATA: Final = (
     "ownerReferences", "finalizers",
 )  # fmt: skip
 _WITH_METADATA: Final = {
-    "core.PersistentVolumeClaimTemplate", "core.PodTemplateSpec",
+    "core.PersistentVolumeClaimTemplate",
+    "core.PodTemplateSpec",
     "resource.ResourceClaimTemplateSpec",
-}  # fmt: skip
+}
 
 
 @cache

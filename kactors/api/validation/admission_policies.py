@@ -162,9 +162,11 @@ def _check_patch(mutation: Object, path: str, environment: Environment) -> list[
     elif fault := environment.with_patches().find_fault(expression, wanted=(wanted,)):
         errors.append(invalid(f"{field_path}.expression", expression, fault))
     detail = f"must not be specified when patchType is {kind}"
-    return errors + [invalid(f"{path}.{other}", f"{{{other}}}", detail)
-                     for other, _ in _PATCHES.values()
-                     if other != name and other in mutation]  # fmt: skip
+    return errors + [
+        invalid(f"{path}.{other}", f"{{{other}}}", detail)
+        for other, _ in _PATCHES.values()
+        if other != name and other in mutation
+    ]
 
 
 _MATCH: Final = k8s.table(

@@ -192,8 +192,13 @@ def validate_job_update(new: Object, old: Object) -> list[FieldError]:
     errors += immutable(selector, known, "spec.selector")
     errors += _check_template_update(after.get("template") or {}, before.get("template") or {}, old)
     structs = {"podFailurePolicy": "batch.PodFailurePolicy", "successPolicy": "batch.SuccessPolicy"}
-    for name in ("completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy",
-                 "successPolicy"):  # fmt: skip
+    for name in (
+        "completionMode",
+        "podFailurePolicy",
+        "backoffLimitPerIndex",
+        "managedBy",
+        "successPolicy",
+    ):
         present, former = after.get(name), before.get(name)
         if name in structs and present != former:
             present, former = (as_internal(structs[name], value) for value in (present, former))

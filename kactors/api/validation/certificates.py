@@ -183,9 +183,11 @@ def _changes(new: Object, old: Object, *, approval: bool, signing: bool) -> list
         ]
         for kind in _FINAL
     }
-    errors += [forbidden(_CONDITIONS, f'updates may not remove a condition of type "{kind}"')
-               for kind, (after, before) in by_kind.items()
-               if len(after) < len(before)]  # fmt: skip
+    errors += [
+        forbidden(_CONDITIONS, f'updates may not remove a condition of type "{kind}"')
+        for kind, (after, before) in by_kind.items()
+        if len(after) < len(before)
+    ]
     for kind in () if approval else _DECISIONS:
         after, before = by_kind[kind]
         if len(after) > len(before):

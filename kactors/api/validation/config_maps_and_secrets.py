@@ -120,8 +120,9 @@ def _frozen(new: Object, old: Object, *names: str) -> list[FieldError]:
     if not old.get("immutable"):
         return []
     errors = [] if new.get("immutable") else [forbidden("immutable", _FROZEN)]
-    return errors + [forbidden(name, _FROZEN) for name in names
-                     if (new.get(name) or {}) != (old.get(name) or {})]  # fmt: skip
+    return errors + [
+        forbidden(name, _FROZEN) for name in names if (new.get(name) or {}) != (old.get(name) or {})
+    ]
 
 
 def service_account_warnings(account: Object, old: Object | None) -> list[str]:

@@ -17,13 +17,31 @@ from kactors.api.validation.common import (
 from kactors.api.validation.metadata import CONDITIONS, FINALIZER, immutable
 
 _HIGHEST_OF_USERS: Final = 1_000_000_000
-SYSTEM_PRIORITIES: Final = {"system-cluster-critical": 2_000_000_000,
-                            "system-node-critical": 2_000_001_000}  # fmt: skip
-_OF_EVENTS: Final = {"involvedObject": "core.ObjectReference", "source": "core.EventSource",
-                     "related": "core.ObjectReference"}  # fmt: skip
-_KEPT_OF_EVENTS: Final = ("involvedObject", "reason", "message", "source", "firstTimestamp",
-                          "lastTimestamp", "count", "reason", "type", "eventTime", "action",
-                          "related", "reportingComponent", "reportingInstance")  # fmt: skip
+SYSTEM_PRIORITIES: Final = {
+    "system-cluster-critical": 2_000_000_000,
+    "system-node-critical": 2_000_001_000,
+}
+_OF_EVENTS: Final = {
+    "involvedObject": "core.ObjectReference",
+    "source": "core.EventSource",
+    "related": "core.ObjectReference",
+}
+_KEPT_OF_EVENTS: Final = (
+    "involvedObject",
+    "reason",
+    "message",
+    "source",
+    "firstTimestamp",
+    "lastTimestamp",
+    "count",
+    "reason",
+    "type",
+    "eventTime",
+    "action",
+    "related",
+    "reportingComponent",
+    "reportingInstance",
+)
 
 validate_namespace: Final = k8s.optional(
     "spec", k8s.optional("finalizers", k8s.items(FINALIZER, indexed=False))

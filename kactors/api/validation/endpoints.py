@@ -21,8 +21,9 @@ from kactors.api.validation.common import PROTOCOL
 from kactors.api.validation.metadata import validate_labels
 
 _CONTROLLERS: Final = (
-    "endpointslice-controller.k8s.io", "endpointslicemirroring-controller.k8s.io"
-)  # fmt: skip
+    "endpointslice-controller.k8s.io",
+    "endpointslicemirroring-controller.k8s.io",
+)
 _KINDS: Final = ("FQDN", "IPv4", "IPv6")
 
 
@@ -111,8 +112,11 @@ def validate_endpoint_slice_update(new: Object, old: Object) -> list[FieldError]
 
 
 def _check_addresses(texts: Sequence[str], path: str, kind: str) -> list[FieldError]:
-    return [error for index, text in enumerate(texts)
-            for error in _check_address(text, f"{path}[{index}]", kind)]  # fmt: skip
+    return [
+        error
+        for index, text in enumerate(texts)
+        for error in _check_address(text, f"{path}[{index}]", kind)
+    ]
 
 
 def _check_address(text: str, path: str, kind: str) -> list[FieldError]:

@@ -16,8 +16,17 @@ from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import wildcard_alone
 from kactors.api.validation.metadata import validate_conditions
 
-_VERBS: Final = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update",
-                 "watch")  # fmt: skip
+_VERBS: Final = (
+    "create",
+    "delete",
+    "deletecollection",
+    "get",
+    "list",
+    "patch",
+    "proxy",
+    "update",
+    "watch",
+)
 _MAX_ENTROPY_BITS: Final = 60
 _PRESERVED: Final = "flowcontrol.k8s.io/v1beta3-preserve-zero-concurrency-shares"
 
@@ -27,11 +36,21 @@ def _group_subjects(groups: Sequence[str]) -> list[Object]:
 
 
 def _match_all_rules(groups: Sequence[str]) -> list[Object]:
-    resources = {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"], "namespaces": ["*"],
-                 "clusterScope": True}  # fmt: skip
+    resources = {
+        "verbs": ["*"],
+        "apiGroups": ["*"],
+        "resources": ["*"],
+        "namespaces": ["*"],
+        "clusterScope": True,
+    }
     others = {"verbs": ["*"], "nonResourceURLs": ["*"]}
-    return [{"subjects": _group_subjects(groups), "resourceRules": [resources],
-             "nonResourceRules": [others]}]  # fmt: skip
+    return [
+        {
+            "subjects": _group_subjects(groups),
+            "resourceRules": [resources],
+            "nonResourceRules": [others],
+        }
+    ]
 
 
 _FIXED_SCHEMAS: Final = {

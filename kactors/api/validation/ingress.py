@@ -42,9 +42,12 @@ def ingress_warnings(ingress: Object, old: Object | None) -> list[str]:
 def ingress_status_warnings(ingress: Object) -> list[str]:
     """Return warnings about the addresses in the status of an Ingress."""
     points = ((ingress.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
-    return [warning for index, point in enumerate(points) if point.get("ip")
-            for warning in address_warnings(f"status.loadBalancer.ingress[{index}]", point["ip"])
-            ]  # fmt: skip
+    return [
+        warning
+        for index, point in enumerate(points)
+        if point.get("ip")
+        for warning in address_warnings(f"status.loadBalancer.ingress[{index}]", point["ip"])
+    ]
 
 
 def validate_ingress_update(new: Object, old: Object) -> list[FieldError]:

@@ -109,8 +109,11 @@ def _check_success_rule(rule: Object, path: str, completions: int) -> list[Field
         limits = {"the number of specified completions": completions}
         if indexes is not None:
             limits["the number of indexes in the specified succeededIndexes field"] = total
-        errors += [invalid(field_path, count, f"must be less than or equal to {limit} ({source})")
-                   for source, limit in limits.items() if count > limit]  # fmt: skip
+        errors += [
+            invalid(field_path, count, f"must be less than or equal to {limit} ({source})")
+            for source, limit in limits.items()
+            if count > limit
+        ]
     return errors
 
 

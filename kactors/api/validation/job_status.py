@@ -68,27 +68,54 @@ class _Change:
         began, ended = status.get("startTime"), status.get("completionTime")
         path, timed = "status.completionTime", self._changed("Complete", "completionTime")
         errors = self._errors_of_rules(
-            (complete and failed and self._changed("Complete", "Failed"), _CONDITIONS, OMITTED,
-             "cannot set Complete=True and Failed=true conditions"),
-            (complete and is_true(new, "FailureTarget")
-             and self._changed("Complete", "FailureTarget"),
-             _CONDITIONS, OMITTED, "cannot set Complete=True and FailureTarget=true conditions"),
-            (bool(ended) and not complete and timed, path, ended,
-             "cannot set completionTime when there is no Complete=True condition"),
-        )  # fmt: skip
+            (
+                complete and failed and self._changed("Complete", "Failed"),
+                _CONDITIONS,
+                OMITTED,
+                "cannot set Complete=True and Failed=true conditions",
+            ),
+            (
+                complete
+                and is_true(new, "FailureTarget")
+                and self._changed("Complete", "FailureTarget"),
+                _CONDITIONS,
+                OMITTED,
+                "cannot set Complete=True and FailureTarget=true conditions",
+            ),
+            (
+                bool(ended) and not complete and timed,
+                path,
+                ended,
+                "cannot set completionTime when there is no Complete=True condition",
+            ),
+        )
         if complete and not ended and timed:
             errors.append(required(path, "completionTime is required for Complete jobs"))
         return errors + self._errors_of_rules(
-            (bool(ended and began and ended < began)
-             and self._changed("startTime", "completionTime"),
-             path, ended, "must be equal to or after `startTime`"),
-            (failed and not is_true(new, "FailureTarget")
-             and self._changed("Failed", "failedIndexes"), _CONDITIONS, OMITTED,
-             "cannot set Failed=True condition without the FailureTarget=true condition"),
-            (complete and not is_true(new, "SuccessCriteriaMet")
-             and self._changed("Complete", "SuccessCriteriaMet"), _CONDITIONS, OMITTED,
-             "cannot set Complete=True condition without the SuccessCriteriaMet=true condition"),
-        )  # fmt: skip
+            (
+                bool(ended and began and ended < began)
+                and self._changed("startTime", "completionTime"),
+                path,
+                ended,
+                "must be equal to or after `startTime`",
+            ),
+            (
+                failed
+                and not is_true(new, "FailureTarget")
+                and self._changed("Failed", "failedIndexes"),
+                _CONDITIONS,
+                OMITTED,
+                "cannot set Failed=True condition without the FailureTarget=true condition",
+            ),
+            (
+                complete
+                and not is_true(new, "SuccessCriteriaMet")
+                and self._changed("Complete", "SuccessCriteriaMet"),
+                _CONDITIONS,
+                OMITTED,
+                "cannot set Complete=True condition without the SuccessCriteriaMet=true condition",
+            ),
+        )
 
     def _is_finished(self) -> bool:
         return is_true(self._new, "Complete") or is_true(self._new, "Failed")
@@ -100,9 +127,13 @@ class _Change:
             return []
         over = self._finished_changed()
         errors = self._errors_of_rules(
-            ((status.get("active") or 0) > 0 and (over or self._changed("active")),
-             "status.active", status.get("active"), "active>0 is invalid for finished job"),
-        )  # fmt: skip
+            (
+                (status.get("active") or 0) > 0 and (over or self._changed("active")),
+                "status.active",
+                status.get("active"),
+                "active>0 is invalid for finished job",
+            ),
+        )
         idle = self._spec.get("suspend") and self._spec.get("completions") == 0
         if not status.get("startTime") and (over or self._changed("startTime")) and not idle:
             errors.append(required("status.startTime", "startTime is required for finished job"))
@@ -130,13 +161,19 @@ class _Change:
                     detail = f"error parsing {name}: {fault}"
                     errors.append(invalid(f"status.{name}", text, detail))
         errors += self._errors_of_rules(
-            (done_changed and bool(done) and spec.get("completionMode") != "Indexed",
-             "status.completedIndexes", done,
-             "cannot set non-empty completedIndexes when non-indexed completion mode"),
-            (failed_changed and failed is not None and per_index is None,
-             "status.failedIndexes", failed,
-             "cannot set non-null failedIndexes when backoffLimitPerIndex is null"),
-        )  # fmt: skip
+            (
+                done_changed and bool(done) and spec.get("completionMode") != "Indexed",
+                "status.completedIndexes",
+                done,
+                "cannot set non-empty completedIndexes when non-indexed completion mode",
+            ),
+            (
+                failed_changed and failed is not None and per_index is None,
+                "status.failedIndexes",
+                failed,
+                "cannot set non-null failedIndexes when backoffLimitPerIndex is null",
+            ),
+        )
         if (done_changed or failed_changed) and completions is not None and failed is not None:
             overlap = _overlap(done, failed, completions)
             if overlap is not None:
@@ -148,27 +185,49 @@ class _Change:
         status = self._status
         ending, ready = status.get("terminating") or 0, status.get("ready") or 0
         return self._errors_of_rules(
-            (ending > 0 and self._is_finished()
-             and (self._finished_changed() or self._changed("terminating")),
-             "status.terminating", ending, "terminating>0 is invalid for finished job"),
-            ("ready" in status and ready > (status.get("active") or 0)
-             and self._changed("ready", "active"),
-             "status.ready", ready, "cannot set more ready pods than active"),
-        )  # fmt: skip
+            (
+                ending > 0
+                and self._is_finished()
+                and (self._finished_changed() or self._changed("terminating")),
+                "status.terminating",
+                ending,
+                "terminating>0 is invalid for finished job",
+            ),
+            (
+                "ready" in status
+                and ready > (status.get("active") or 0)
+                and self._changed("ready", "active"),
+                "status.ready",
+                ready,
+                "cannot set more ready pods than active",
+            ),
+        )
 
     def _success(self) -> list[FieldError]:
         """Check the success criteria and that no failure condition is present."""
         new = self._new
         met = is_true(new, "SuccessCriteriaMet")
         return self._errors_of_rules(
-            (met and is_true(new, "Failed"), _CONDITIONS, OMITTED,
-             "cannot set SuccessCriteriaMet=True and Failed=true conditions"),
-            (met and is_true(new, "FailureTarget"), _CONDITIONS, OMITTED,
-             "cannot set SuccessCriteriaMet=True and FailureTarget=true conditions"),
-            ("successPolicy" in self._spec and not met and is_true(new, "Complete"), _CONDITIONS,
-             OMITTED,
-             "cannot set Complete=True for Job with SuccessPolicy unless SuccessCriteriaMet=True"),
-        )  # fmt: skip
+            (
+                met and is_true(new, "Failed"),
+                _CONDITIONS,
+                OMITTED,
+                "cannot set SuccessCriteriaMet=True and Failed=true conditions",
+            ),
+            (
+                met and is_true(new, "FailureTarget"),
+                _CONDITIONS,
+                OMITTED,
+                "cannot set SuccessCriteriaMet=True and FailureTarget=true conditions",
+            ),
+            (
+                "successPolicy" in self._spec and not met and is_true(new, "Complete"),
+                _CONDITIONS,
+                OMITTED,
+                "cannot set Complete=True for Job with SuccessPolicy unless "
+                "SuccessCriteriaMet=True",
+            ),
+        )
 
     def _backsteps(self) -> list[FieldError]:
         """Check that final conditions remain, and that counts do not decrease."""
@@ -195,16 +254,31 @@ class _Change:
         moved = bool(before.get("startTime")) and began != before["startTime"]
         criteria = "SuccessCriteriaMet"
         return errors + self._errors_of_rules(
-            (bool(ended and before.get("completionTime")) and self._changed("completionTime"),
-             "status.completionTime", ended, "field is immutable"),
-            (moved and not resuming and not self._spec.get("suspend"), "status.startTime", began,
-             "field is immutable for unsuspended job once set"),
-            (is_true(old, criteria) and not is_true(new, criteria), _CONDITIONS, OMITTED,
-             "cannot disable the SuccessCriteriaMet=True condition"),
-            (is_true(old, "Complete") and not is_true(old, criteria) and is_true(new, criteria),
-             _CONDITIONS, OMITTED,
-             "cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions"),
-        )  # fmt: skip
+            (
+                bool(ended and before.get("completionTime")) and self._changed("completionTime"),
+                "status.completionTime",
+                ended,
+                "field is immutable",
+            ),
+            (
+                moved and not resuming and not self._spec.get("suspend"),
+                "status.startTime",
+                began,
+                "field is immutable for unsuspended job once set",
+            ),
+            (
+                is_true(old, criteria) and not is_true(new, criteria),
+                _CONDITIONS,
+                OMITTED,
+                "cannot disable the SuccessCriteriaMet=True condition",
+            ),
+            (
+                is_true(old, "Complete") and not is_true(old, criteria) and is_true(new, criteria),
+                _CONDITIONS,
+                OMITTED,
+                "cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions",
+            ),
+        )
 
 
 def _check_uncounted(uncounted: Object, path: str) -> list[FieldError]:

@@ -29,8 +29,14 @@ from kactors.api.objects import Object
 from kactors.api.validation import rules as k8s
 
 _MAX_ANNOTATIONS_BYTES: Final = 256 * 1024
-_IMMUTABLE: Final = ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp",
-                     "deletionGracePeriodSeconds")  # fmt: skip
+_IMMUTABLE: Final = (
+    "name",
+    "namespace",
+    "uid",
+    "creationTimestamp",
+    "deletionTimestamp",
+    "deletionGracePeriodSeconds",
+)
 _TIMES: Final = {"creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds"}
 _STANDARD_FINALIZERS: Final = ("orphan", "foregroundDeletion", "kubernetes")
 _LONGEST_MANAGER: Final = 128

@@ -29,8 +29,11 @@ def validate_network_policy(policy: Object) -> list[FieldError]:
 
 def validate_network_policy_update(new: Object, old: Object) -> list[FieldError]:
     """Return the errors in an update of a NetworkPolicy; invalid old CIDRs may remain."""
-    known = [text for block in _blocks(old).values()
-             for text in (block.get("cidr") or "", *(block.get("except") or ()))]  # fmt: skip
+    known = [
+        text
+        for block in _blocks(old).values()
+        for text in (block.get("cidr") or "", *(block.get("except") or ()))
+    ]
     was_invalid = bool(validate_label_selector((old.get("spec") or {}).get("podSelector")))
     return _POLICY(new, known_networks=known, any_label_value=was_invalid)
 
@@ -159,9 +162,11 @@ def validate_service_cidr_update(new: Object, old: Object) -> list[FieldError]:
     detail = "field is immutable"
     if len(after) != len(before) and (len(before), len(after)) != (1, 2):
         return [invalid("spec.cidrs", after or None, detail)]
-    errors = [invalid(f"spec.cidrs[{index}]", text, detail)
-              for index, (text, known) in enumerate(zip(after, before, strict=False))
-              if text != known]  # fmt: skip
+    errors = [
+        invalid(f"spec.cidrs[{index}]", text, detail)
+        for index, (text, known) in enumerate(zip(after, before, strict=False))
+        if text != known
+    ]
     return errors if len(after) == len(before) else errors + validate_service_cidr(new)
 
 

@@ -172,6 +172,8 @@ def node_warnings(node: Object, old: Object | None) -> list[str]:
         warnings.append("spec.configSource: the feature is removed")
     if spec.get("externalID"):
         warnings.append("spec.externalID: this field is deprecated, and is unused by Kubernetes")
-    return warnings + [warning for index, block in enumerate(spec.get("podCIDRs") or ())
-                       for warning in network_warnings(f"spec.podCIDRs[{index}]", block)
-                       ]  # fmt: skip
+    return warnings + [
+        warning
+        for index, block in enumerate(spec.get("podCIDRs") or ())
+        for warning in network_warnings(f"spec.podCIDRs[{index}]", block)
+    ]

@@ -20,9 +20,12 @@ from kactors.api.validation.metadata import immutable
 _MODES: Final = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
 _CLASS: Final = "volume.beta.kubernetes.io/storage-class"
 _RESIZING: Final = (
-    "ControllerResizeInProgress", "ControllerResizeInfeasible", "NodeResizeInProgress",
-    "NodeResizeInfeasible", "NodeResizePending",
-)  # fmt: skip
+    "ControllerResizeInProgress",
+    "ControllerResizeInfeasible",
+    "NodeResizeInProgress",
+    "NodeResizeInfeasible",
+    "NodeResizePending",
+)
 
 
 def _check_single_pod_mode(modes: Sequence[str], path: str) -> list[FieldError]:
@@ -174,8 +177,11 @@ def validate_claim_status(new: Object, old: Object) -> list[FieldError]:
 
 def _check_amounts(amounts: Mapping[str, str], path: str) -> list[FieldError]:
     detail = "must be a valid resource quantity"
-    return [invalid(f"{path}[{name}]", value(amount), detail)
-            for name, amount in amounts.items() if value(amount) < 0]  # fmt: skip
+    return [
+        invalid(f"{path}[{name}]", value(amount), detail)
+        for name, amount in amounts.items()
+        if value(amount) < 0
+    ]
 
 
 def _check_resource_key(name: str, path: str) -> list[FieldError]:
@@ -195,10 +201,13 @@ def fraction_warnings(amounts: Mapping[str, str], name: str, path: str) -> list[
 def claim_spec_warnings(spec: Object, path: str) -> list[str]:
     """Return warnings about the spec of a claim."""
     resources: Object = spec.get("resources") or {}
-    return [warning for kind in ("requests", "limits")
-            for warning in fraction_warnings(
-                resources.get(kind) or {}, "storage", f"{path}.resources.{kind}"
-            )]  # fmt: skip
+    return [
+        warning
+        for kind in ("requests", "limits")
+        for warning in fraction_warnings(
+            resources.get(kind) or {}, "storage", f"{path}.resources.{kind}"
+        )
+    ]
 
 
 def claim_warnings(claim: Object, old: Object | None) -> list[str]:

@@ -103,8 +103,10 @@ def _annotations(new: Object, old: Object) -> tuple[list[FieldError], list[Field
         if after.get(key) == before.get(key):
             continue
         verb = "add" if key not in before else "remove or update"
-        for subject, fits in (("AppArmor annotations", key.startswith(APP_ARMOR)),
-                           ("mirror pod annotation", key == MIRROR)):  # fmt: skip
+        for subject, fits in (
+            ("AppArmor annotations", key.startswith(APP_ARMOR)),
+            ("mirror pod annotation", key == MIRROR),
+        ):
             if fits:
                 errors.append(
                     forbidden(f"metadata.annotations[{key}]", f"may not {verb} {subject}")
@@ -160,8 +162,11 @@ def _check_affinity_terms(munged: Object, before: Object) -> list[FieldError]:
         detail = "no additions/deletions to non-empty NodeSelectorTerms list are allowed"
         return [invalid(_TERMS, _shown_terms(field(munged, *path)), detail)]
     detail = "only additions are allowed (no mutations or deletions)"
-    return [invalid(f"{_TERMS}[{index}]", as_internal("core.NodeSelectorTerm", term), detail)
-            for index, term in enumerate(terms) if not _only_added(term, known[index])]  # fmt: skip
+    return [
+        invalid(f"{_TERMS}[{index}]", as_internal("core.NodeSelectorTerm", term), detail)
+        for index, term in enumerate(terms)
+        if not _only_added(term, known[index])
+    ]
 
 
 def _shown_terms(terms: Sequence[Object] | None) -> list[Object] | None:
@@ -224,8 +229,11 @@ def _without_seconds(toleration: Object) -> Object:
 def _check_gate_updates(after: Sequence[Object], before: Sequence[Object]) -> list[FieldError]:
     known = [gate.get("name") for gate in before]
     detail = "only deletion is allowed, but found new scheduling gate '{}'"
-    return [forbidden(f"spec.schedulingGates[{index}].name", detail.format(gate.get("name", "")))
-            for index, gate in enumerate(after) if gate.get("name") not in known]  # fmt: skip
+    return [
+        forbidden(f"spec.schedulingGates[{index}].name", detail.format(gate.get("name", "")))
+        for index, gate in enumerate(after)
+        if gate.get("name") not in known
+    ]
 
 
 _RESIZABLE: Final = ("cpu", "memory")
@@ -269,8 +277,11 @@ def take_resources(new: Object, old: Object) -> Object:
     """
     wanted: Object = new.get("spec") or {}
     before: Object = old.get("spec") or {}
-    names = [[container.get("name") for container in spec.get(part) or ()]
-             for part in _LISTS for spec in (wanted, before)]  # fmt: skip
+    names = [
+        [container.get("name") for container in spec.get(part) or ()]
+        for part in _LISTS
+        for spec in (wanted, before)
+    ]
     if len(names[0]) != len(names[1]) or len(names[2]) != len(names[3]):
         return wanted
     resized: Object = deep_copy(before)
@@ -304,9 +315,16 @@ def validate_resize(new: Object, old: Object) -> list[FieldError]:
     errors += _of_pod(new, old)
     if misplaced := _misplaced(new, old):
         return errors + misplaced
-    pairs = {part: list(zip(field(new, "spec", part, default=()),
-                            field(old, "spec", part, default=()), strict=True))
-             for part in _LISTS}  # fmt: skip
+    pairs = {
+        part: list(
+            zip(
+                field(new, "spec", part, default=()),
+                field(old, "spec", part, default=()),
+                strict=True,
+            )
+        )
+        for part in _LISTS
+    }
     for part in _LISTS:
         for index, (after, before) in enumerate(pairs[part]):
             field_path = f"spec.{part}[{index}].resources"
@@ -356,9 +374,11 @@ def _misplaced(new: Object, old: Object) -> list[FieldError]:
             errors.append(forbidden(f"spec.{part}", detail))
             continue
         detail = f"{part} may not be renamed or reordered on resize"
-        errors += [forbidden(f"spec.{part}[{index}].name", detail)
-                   for index, container in enumerate(before)
-                   if after[index].get("name") != container.get("name")]  # fmt: skip
+        errors += [
+            forbidden(f"spec.{part}[{index}].name", detail)
+            for index, container in enumerate(before)
+            if after[index].get("name") != container.get("name")
+        ]
     return errors
 
 
@@ -392,5 +412,8 @@ def _restarts(after: Object, before: Object, path: str) -> list[FieldError]:
     detail = (
         "non-sidecar init containers with a resize policy of RestartContainer cannot be resized"
     )
-    return [forbidden(path, detail) for policy in after.get("resizePolicy") or ()
-            if policy.get("restartPolicy") == "RestartContainer"]  # fmt: skip
+    return [
+        forbidden(path, detail)
+        for policy in after.get("resizePolicy") or ()
+        if policy.get("restartPolicy") == "RestartContainer"
+    ]

@@ -185,8 +185,11 @@ def read_list(text: str, struct: str) -> list[Object]:
     for item in listed:
         if not isinstance(item, dict | None):
             raise mistyped(item, f"core.{struct}")
-        known = {fields[key.lower()]: value for key, value in (item or {}).items()
-                 if key.lower() in fields}  # fmt: skip
+        known = {
+            fields[key.lower()]: value
+            for key, value in (item or {}).items()
+            if key.lower() in fields
+        }
         try:
             items.append(conform(name, known).obj)
         except BadRequest as problem:

@@ -133,14 +133,19 @@ def _check_search_domain(search: str, path: str) -> list[FieldError]:
 
 
 def _forbid_devices(spec: Object, path: str) -> list[FieldError]:
-    return [forbidden(f"{container_path}.volumeDevices", "when `hostUsers` is false")
-            for container_path, container in containers_with_paths(spec, path)
-            if container.get("volumeDevices")]  # fmt: skip
+    return [
+        forbidden(f"{container_path}.volumeDevices", "when `hostUsers` is false")
+        for container_path, container in containers_with_paths(spec, path)
+        if container.get("volumeDevices")
+    ]
 
 
 def _check_hostname_override(_: str, path: str, spec: Object) -> list[FieldError]:
-    return [forbidden(path, f"may not be specified when {key} is true")
-            for key in ("setHostnameAsFQDN", "hostNetwork") if spec.get(key)]  # fmt: skip
+    return [
+        forbidden(path, f"may not be specified when {key} is true")
+        for key in ("setHostnameAsFQDN", "hostNetwork")
+        if spec.get(key)
+    ]
 
 
 def _check_overhead(overhead: Object, path: str, any_huge_pages: bool) -> list[FieldError]:

@@ -101,8 +101,11 @@ def _check_request_mappings(
     mappings: Sequence[Object], path: str, spec: Object
 ) -> list[FieldError]:
     errors = []
-    containers = {container.get("name"): container for name in ("initContainers", "containers")
-                  for container in spec.get(name) or ()}  # fmt: skip
+    containers = {
+        container.get("name"): container
+        for name in ("initContainers", "containers")
+        for container in spec.get(name) or ()
+    }
     seen: list[tuple[str, ...]] = []
     names = ("containerName", "resourceName", "requestName")
     for index, mapping in enumerate(mappings):
@@ -210,8 +213,10 @@ def _requested(name: str, path: str, container: Object) -> list[FieldError]:
     """Return an error if a container has not asked for an allocated resource."""
     wanted: Object = container.get("resources") or {}
     if name.startswith("claim:"):
-        known = ["/".join(filter(None, (f"claim:{claim.get('name')}", claim.get("request"))))
-                 for claim in wanted.get("claims") or ()]  # fmt: skip
+        known = [
+            "/".join(filter(None, (f"claim:{claim.get('name')}", claim.get("request"))))
+            for claim in wanted.get("claims") or ()
+        ]
         detail = (
             "must match one of the container's resource claims in a format "
             "'claim:<claimName>/<request>' or 'claim:<claimName>' if request is empty"

@@ -62,10 +62,12 @@ def pod_warnings(pod: Object, old: Object | None) -> list[str]:
 def pod_status_warnings(pod: Object) -> list[str]:
     """Return warnings about the addresses of a pod."""
     status: Object = pod.get("status") or {}
-    return [warning for name in ("podIPs", "hostIPs")
-            for index, entry in enumerate(status.get(name) or ())
-            for warning in address_warnings(f"status.{name}[{index}].ip", entry.get("ip") or "")
-            ]  # fmt: skip
+    return [
+        warning
+        for name in ("podIPs", "hostIPs")
+        for index, entry in enumerate(status.get(name) or ())
+        for warning in address_warnings(f"status.{name}[{index}].ip", entry.get("ip") or "")
+    ]
 
 
 def template_warnings(template: Object | None, path: str) -> list[str]:
@@ -90,8 +92,11 @@ def _warnings(spec: Object, meta: Object, path: str) -> list[str]:
 
 def _find_warnings(spec: Object, annotations: Object, path: str) -> list[str]:
     inside = f"{path}spec"
-    warnings = [f"{inside}.nodeSelector[{key}]: {DEPRECATED_LABELS[key]}"
-                for key in spec.get("nodeSelector") or () if key in DEPRECATED_LABELS]  # fmt: skip
+    warnings = [
+        f"{inside}.nodeSelector[{key}]: {DEPRECATED_LABELS[key]}"
+        for key in spec.get("nodeSelector") or ()
+        if key in DEPRECATED_LABELS
+    ]
     if node := (spec.get("affinity") or {}).get("nodeAffinity"):
         warnings += _node_affinity_warnings(node, f"{inside}.affinity.nodeAffinity")
     for index, constraint in enumerate(spec.get("topologySpreadConstraints") or ()):
@@ -103,8 +108,11 @@ def _find_warnings(spec: Object, annotations: Object, path: str) -> list[str]:
             warnings.append(f"{field_path}.topologyKey: {key} is {DEPRECATED_LABELS[key]}")
         if constraint.get("labelSelector") is None:
             warnings.append(f"{field_path}.labelSelector: {_NO_SELECTOR}")
-    warnings += [f"{path}metadata.annotations[{key}]: {detail}"
-                 for key, detail in _ANNOTATIONS.items() if key in annotations]  # fmt: skip
+    warnings += [
+        f"{path}metadata.annotations[{key}]: {detail}"
+        for key, detail in _ANNOTATIONS.items()
+        if key in annotations
+    ]
     if volumes := spec.get("volumes"):
         warnings += volume_warnings(volumes, f"{inside}.volumes")
     warnings += _lists(spec, inside)
@@ -140,18 +148,27 @@ def _lists(spec: Object, path: str) -> list[str]:
     warnings = []
     for name, key in (("hostAliases", "ip"), ("imagePullSecrets", "name")):
         values = [item.get(key) or "" for item in spec.get(name) or ()]
-        warnings += [f"{path}.{name}[{index}].{key}: duplicate {key} {quoted(value)}"
-                     for index, value in enumerate(values) if value in values[:index]]  # fmt: skip
+        warnings += [
+            f"{path}.{name}[{index}].{key}: duplicate {key} {quoted(value)}"
+            for index, value in enumerate(values)
+            if value in values[:index]
+        ]
         if name == "imagePullSecrets":
-            warnings += [f'{path}.{name}[{index}].name: invalid empty name ""'
-                         for index, value in enumerate(values) if not value]  # fmt: skip
+            warnings += [
+                f'{path}.{name}[{index}].name: invalid empty name ""'
+                for index, value in enumerate(values)
+                if not value
+            ]
     return warnings
 
 
 def _fraction_warnings(resources: Object, path: str) -> list[str]:
-    return [warning for name in ("memory", "ephemeral-storage") for kind in ("limits", "requests")
-            for warning in fraction_warnings(resources.get(kind) or {}, name, f"{path}.{kind}")
-            ]  # fmt: skip
+    return [
+        warning
+        for name in ("memory", "ephemeral-storage")
+        for kind in ("limits", "requests")
+        for warning in fraction_warnings(resources.get(kind) or {}, name, f"{path}.{kind}")
+    ]
 
 
 def _profiles(
@@ -196,18 +213,25 @@ def _hidden(variables: Sequence[Object], path: str) -> list[str]:
 
 def _ports(containers: Sequence[tuple[str, Object]]) -> list[str]:
     """Return warnings about duplicate container ports, or ports that may overlap."""
-    ports = [(f"{path}.ports[{index}]", port) for path, container in containers
-             for index, port in enumerate(container.get("ports") or ())]  # fmt: skip
+    ports = [
+        (f"{path}.ports[{index}]", port)
+        for path, container in containers
+        for index, port in enumerate(container.get("ports") or ())
+    ]
     warnings = []
     for position, (path, port) in enumerate(ports):
         if port.get("hostIP") and not port.get("hostPort"):
-            shown = " ".join(f"{name[0].upper()}{name[1:]}:{port.get(name) or empty}"
-                             for name, empty in _OF_PORTS.items())  # fmt: skip
+            shown = " ".join(
+                f"{name[0].upper()}{name[1:]}:{port.get(name) or empty}"
+                for name, empty in _OF_PORTS.items()
+            )
             warnings.append(f"{path}: hostIP set without hostPort: {{{shown}}}")
         if position:
-            warnings += [f"{path}: {kind} port definition with {other}"
-                         for other, known in ports[:position]
-                         if (kind := _collision(port, known))]  # fmt: skip
+            warnings += [
+                f"{path}: {kind} port definition with {other}"
+                for other, known in ports[:position]
+                if (kind := _collision(port, known))
+            ]
     names: dict[str, str] = {}
     for path, port in ports:
         name = port.get("name")
@@ -241,14 +265,16 @@ def _affinity_and_addresses(spec: Object, path: str) -> list[str]:
     for kind in ("podAffinity", "podAntiAffinity"):
         affinity: Object = (spec.get("affinity") or {}).get(kind) or {}
         field_path = f"{path}.affinity.{kind}"
-        warnings += [f"{field_path}.{REQUIRED}[{index}].labelSelector: {_NO_SELECTOR}"
-                     for index, term in enumerate(affinity.get(REQUIRED) or ())
-                     if term.get("labelSelector") is None]  # fmt: skip
-        warnings += [f"{field_path}.{PREFERRED}[{index}].podAffinityTerm.labelSelector: "
-                     f"{_NO_SELECTOR}"
-                     for index, preferred in enumerate(affinity.get(PREFERRED) or ())
-                     if (preferred.get("podAffinityTerm") or {}).get("labelSelector") is None
-                     ]  # fmt: skip
+        warnings += [
+            f"{field_path}.{REQUIRED}[{index}].labelSelector: {_NO_SELECTOR}"
+            for index, term in enumerate(affinity.get(REQUIRED) or ())
+            if term.get("labelSelector") is None
+        ]
+        warnings += [
+            f"{field_path}.{PREFERRED}[{index}].podAffinityTerm.labelSelector: {_NO_SELECTOR}"
+            for index, preferred in enumerate(affinity.get(PREFERRED) or ())
+            if (preferred.get("podAffinityTerm") or {}).get("labelSelector") is None
+        ]
     for index, server in enumerate((spec.get("dnsConfig") or {}).get("nameservers") or ()):
         warnings += address_warnings(f"{path}.dnsConfig.nameservers[{index}]", server)
     for index, alias in enumerate(spec.get("hostAliases") or ()):

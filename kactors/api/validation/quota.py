@@ -21,8 +21,15 @@ from kactors.api.validation.resources import (
     validate_resource_name,
 )
 
-_OF_PODS: Final = ("pods", "cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu",
-                   "requests.memory")  # fmt: skip
+_OF_PODS: Final = (
+    "pods",
+    "cpu",
+    "memory",
+    "limits.cpu",
+    "limits.memory",
+    "requests.cpu",
+    "requests.memory",
+)
 _SCOPES: Final[Mapping[str, Sequence[str]]] = {
     "BestEffort": ("pods",),
     "CrossNamespacePodAffinity": _OF_PODS,
@@ -33,8 +40,13 @@ _SCOPES: Final[Mapping[str, Sequence[str]]] = {
     "VolumeAttributesClass": ("persistentvolumeclaims", "requests.storage"),
 }
 """The resources that each scope is for."""
-_WITHOUT_VALUES: Final = ("BestEffort", "NotBestEffort", "Terminating", "NotTerminating",
-                          "CrossNamespacePodAffinity")  # fmt: skip
+_WITHOUT_VALUES: Final = (
+    "BestEffort",
+    "NotBestEffort",
+    "Terminating",
+    "NotTerminating",
+    "CrossNamespacePodAffinity",
+)
 _CONFLICTS: Final = (("BestEffort", "NotBestEffort"), ("Terminating", "NotTerminating"))
 _WHOLE: Final = ("storage", "ephemeral-storage")
 _LIMITS: Final = ("Container", "PersistentVolumeClaim", "Pod")
@@ -105,9 +117,11 @@ def _check_scopes(spec: Object, scopes: Sequence[str], path: str) -> list[FieldE
         if scope not in _SCOPES:
             errors.append(invalid(path, scopes, "unsupported scope"))
         detail = "unsupported scope applied to resource"
-        errors += [invalid(path, scopes, detail)
-                   for name in sorted(spec.get("hard") or ())
-                   if _is_out_of_scope(scope, name)]  # fmt: skip
+        errors += [
+            invalid(path, scopes, detail)
+            for name in sorted(spec.get("hard") or ())
+            if _is_out_of_scope(scope, name)
+        ]
     return errors + _conflict_errors(scopes, scopes, path)
 
 
@@ -199,8 +213,12 @@ _LIMIT_TYPE: Final = k8s.first(
 validate_limit_range: Final = k8s.optional(
     "spec", k8s.items_of("limits", k8s.text("type", _LIMIT_TYPE, k8s.unique()), _check_limit)
 )
-_SHOWN: Final = {"min": "min value", "max": "max value", "default": "default value",
-                 "defaultRequest": "default request value"}  # fmt: skip
+_SHOWN: Final = {
+    "min": "min value",
+    "max": "max value",
+    "default": "default value",
+    "defaultRequest": "default request value",
+}
 _ORDER: Final = (
     ("min", "max", "min", "min"),
     ("min", "defaultRequest", "defaultRequest", "defaultRequest"),

@@ -26,17 +26,40 @@ from kactors.api.validation.pod_certificates import (
     validate_certificate_source,
 )
 
-_OF_VARIABLES: Final = ("metadata.name", "metadata.namespace", "metadata.uid", "spec.nodeName",
-                        "spec.serviceAccountName", "status.hostIP", "status.hostIPs",
-                        "status.podIP", "status.podIPs")  # fmt: skip
-_OF_VOLUMES: Final = ("metadata.annotations", "metadata.labels", "metadata.name",
-                      "metadata.namespace", "metadata.uid")  # fmt: skip
+_OF_VARIABLES: Final = (
+    "metadata.name",
+    "metadata.namespace",
+    "metadata.uid",
+    "spec.nodeName",
+    "spec.serviceAccountName",
+    "status.hostIP",
+    "status.hostIPs",
+    "status.podIP",
+    "status.podIPs",
+)
+_OF_VOLUMES: Final = (
+    "metadata.annotations",
+    "metadata.labels",
+    "metadata.name",
+    "metadata.namespace",
+    "metadata.uid",
+)
 _LABELS: Final = (
-    *_OF_VARIABLES, "metadata.annotations", "metadata.labels", "spec.restartPolicy",
-    "spec.schedulerName", "status.phase",
-)  # fmt: skip
-_RESOURCES: Final = ("limits.cpu", "limits.ephemeral-storage", "limits.memory", "requests.cpu",
-                     "requests.ephemeral-storage", "requests.memory")  # fmt: skip
+    *_OF_VARIABLES,
+    "metadata.annotations",
+    "metadata.labels",
+    "spec.restartPolicy",
+    "spec.schedulerName",
+    "status.phase",
+)
+_RESOURCES: Final = (
+    "limits.cpu",
+    "limits.ephemeral-storage",
+    "limits.memory",
+    "requests.cpu",
+    "requests.ephemeral-storage",
+    "requests.memory",
+)
 _HUGE: Final = ("limits.hugepages-", "requests.hugepages-")
 _BYTES: Final = ("1", "1k", "1M", "1G", "1T", "1P", "1E", "1Ki", "1Mi", "1Gi", "1Ti", "1Pi", "1Ei")
 _SEVERAL: Final = "may not have more than one field specified at a time"

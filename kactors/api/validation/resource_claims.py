@@ -52,8 +52,13 @@ def _request_names(spec: Object) -> list[str]:
     names = []
     for request in (spec.get("devices") or {}).get("requests") or ():
         name = request.get("name") or ""
-        names += [name, *(f"{name}/{choice.get('name') or ''}"
-                          for choice in request.get("firstAvailable") or ())]  # fmt: skip
+        names += [
+            name,
+            *(
+                f"{name}/{choice.get('name') or ''}"
+                for choice in request.get("firstAvailable") or ()
+            ),
+        ]
     return names
 
 
@@ -214,8 +219,11 @@ def validate_resource_claim_status(new: Object, old: Object) -> list[FieldError]
     devices = [_device_id(device) for device in status.get("devices") or ()]
     is_generated = validated_with("DeclarativeMessages")
     shown = status.get("devices", ()) if is_generated else devices
-    errors += [duplicate(f"status.devices[{index}]", shown[index])
-               for index, device in enumerate(devices) if device in devices[:index]]  # fmt: skip
+    errors += [
+        duplicate(f"status.devices[{index}]", shown[index])
+        for index, device in enumerate(devices)
+        if device in devices[:index]
+    ]
     path = "status.reservedFor"
     if users and allocation is None:
         errors.append(forbidden(path, "may not be specified when `allocated` is not set"))

@@ -176,9 +176,11 @@ def _check_valid_values(
 ) -> list[FieldError]:
     amounts = [parse_quantity(option) for option in options]
     detail = "values must be sorted in ascending order"
-    errors = [invalid(f"{path}[{index + 1}]", options[index + 1], detail)
-              for index in range(len(options) - 1)
-              if amounts[index + 1] < amounts[index]]  # fmt: skip
+    errors = [
+        invalid(f"{path}[{index + 1}]", options[index + 1], detail)
+        for index in range(len(options) - 1)
+        if amounts[index + 1] < amounts[index]
+    ]
     fits = k8s.satisfies(
         lambda option: parse_quantity(option) <= parse_quantity(most),
         f"option is larger than capacity value: {most}",
@@ -217,8 +219,9 @@ def _check_valid_range(scope: Object, default: str, whole: str, path: str) -> li
             ),
             (amount(most) < amount(default), "max", default, f"default is more than max: {most}"),
         ]
-    errors = [invalid(f"{path}.{name}", shown, detail)
-              for broken, name, shown, detail in rules if broken]  # fmt: skip
+    errors = [
+        invalid(f"{path}.{name}", shown, detail) for broken, name, shown, detail in rules if broken
+    ]
     if step is None:
         return errors
     if not value(step):  # upstream divides by zero here

@@ -20,9 +20,17 @@ from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import faulty
 
 _OF_CONTAINERS: Final = ("cpu", "memory", "ephemeral-storage")
-_COUNTED: Final = ("pods", "resourcequotas", "services", "replicationcontrollers", "secrets",
-                   "configmaps", "persistentvolumeclaims", "services.nodeports",
-                   "services.loadbalancers")  # fmt: skip
+_COUNTED: Final = (
+    "pods",
+    "resourcequotas",
+    "services",
+    "replicationcontrollers",
+    "secrets",
+    "configmaps",
+    "persistentvolumeclaims",
+    "services.nodeports",
+    "services.loadbalancers",
+)
 _OF_QUOTAS: Final = frozenset({
     *_OF_CONTAINERS, *_COUNTED, "requests.cpu", "requests.memory", "requests.storage",
     "requests.ephemeral-storage", "limits.cpu", "limits.memory", "limits.ephemeral-storage",
@@ -186,8 +194,9 @@ def _claims(claims: Sequence[Object], known: Collection[str], path: str) -> list
             if key in taken:
                 errors.append(duplicate(field_path, key))
             elif key == name:
-                errors += [duplicate(field_path, name)
-                           for other in taken if other.startswith(f"{name}/")]  # fmt: skip
+                errors += [
+                    duplicate(field_path, name) for other in taken if other.startswith(f"{name}/")
+                ]
             taken.append(key)
         if name not in known:
             detail = "must be one of the names in pod.spec.resourceClaims"

@@ -115,8 +115,11 @@ def _label_keys(term: Object, path: str) -> list[FieldError]:
             errors.append(invalid(f"{path}[{same.index(key)}]", key, detail))
         seen.append(key)
     detail = "exists in both matchLabelKeys and mismatchLabelKeys"
-    return errors + [invalid(f"{path}.matchLabelKeys[{index}]", key, detail)
-                     for index, key in enumerate(same) if key in other]  # fmt: skip
+    return errors + [
+        invalid(f"{path}.matchLabelKeys[{index}]", key, detail)
+        for index, key in enumerate(same)
+        if key in other
+    ]
 
 
 def _repeated_later(constraint: Object, path: str, later: Sequence[Object]) -> list[FieldError]:

@@ -17,9 +17,18 @@ from kactors.api.validation.common import RELATIVE_PATH
 
 _SYSCTL: Final = r"([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?"
 _NOT_A_SYSCTL: Final = f"must have at most 253 characters and match regex ^{_SYSCTL}$"
-_OF_IPC: Final = ("kernel.sem", "kernel.shmall", "kernel.shmmax", "kernel.shmmni",
-                  "kernel.shm_rmid_forced", "kernel.shm", "kernel.msgmax", "kernel.msgmnb",
-                  "kernel.msgmni", "kernel.msg")  # fmt: skip
+_OF_IPC: Final = (
+    "kernel.sem",
+    "kernel.shmall",
+    "kernel.shmmax",
+    "kernel.shmmni",
+    "kernel.shm_rmid_forced",
+    "kernel.shm",
+    "kernel.msgmax",
+    "kernel.msgmnb",
+    "kernel.msgmni",
+    "kernel.msg",
+)
 _LONGEST_DOMAIN, _LONGEST_USER = 256, 104
 _NET_BIOS: Final = re.compile(r'[^\\/:*?"<>|.][^\\/:*?"<>|]{0,14}')
 _DNS_LABEL: Final = "[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
@@ -67,13 +76,18 @@ def validate_operating_system(
     name = spec["os"].get("name") or ""
     if not name:
         return [required(f"{path}.os.name")]
-    contexts = [(f"{field_path}.securityContext", container.get("securityContext") or {})
-                for field_path, container in containers]  # fmt: skip
+    contexts = [
+        (f"{field_path}.securityContext", container.get("securityContext") or {})
+        for field_path, container in containers
+    ]
     if name == "linux":
         contexts.insert(0, (f"{path}.securityContext", spec.get("securityContext") or {}))
         detail = "windows options cannot be set for a linux pod"
-        return [forbidden(f"{field_path}.windowsOptions", detail)
-                for field_path, context in contexts if "windowsOptions" in context]  # fmt: skip
+        return [
+            forbidden(f"{field_path}.windowsOptions", detail)
+            for field_path, context in contexts
+            if "windowsOptions" in context
+        ]
     if name != "windows":
         return [not_supported(f"{path}.os", name, ("linux", "windows"))]
     errors = []
@@ -85,8 +99,12 @@ def validate_operating_system(
         value = (spec.get(parent) or {}).get(inner) if dot else spec.get(field)
         if value or (value is not None and field not in _FLAGS and value != []):
             errors.append(forbidden(f"{path}.{field}", detail))
-    return errors + [forbidden(f"{field_path}.{name}", detail) for field_path, context in contexts
-                     for name in _ONLY_LINUX_CONTAINERS if name in context]  # fmt: skip
+    return errors + [
+        forbidden(f"{field_path}.{name}", detail)
+        for field_path, context in contexts
+        for name in _ONLY_LINUX_CONTAINERS
+        if name in context
+    ]
 
 
 def _user_faults(name: str) -> list[str]:

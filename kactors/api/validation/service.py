@@ -64,12 +64,17 @@ def _check_external_address(address: str, path: str, old_spec: Object) -> list[F
 def _unique_ports(ports: Sequence[Object], path: str) -> list[FieldError]:
     """Return errors for duplicate node ports, and then for duplicate ports."""
     outside = [(port.get("protocol"), port.get("nodePort")) for port in ports]
-    errors = [duplicate(f"{path}[{index}].nodePort", pair[1])
-              for index, pair in enumerate(outside)
-              if pair[1] and pair in outside[:index]]  # fmt: skip
+    errors = [
+        duplicate(f"{path}[{index}].nodePort", pair[1])
+        for index, pair in enumerate(outside)
+        if pair[1] and pair in outside[:index]
+    ]
     inside = [{"protocol": port.get("protocol"), "port": port.get("port")} for port in ports]
-    return errors + [duplicate(f"{path}[{index}]", as_internal("core.ServicePort", pair))
-                     for index, pair in enumerate(inside) if pair in inside[:index]]  # fmt: skip
+    return errors + [
+        duplicate(f"{path}[{index}]", as_internal("core.ServicePort", pair))
+        for index, pair in enumerate(inside)
+        if pair in inside[:index]
+    ]
 
 
 def _check_source_ranges(
@@ -261,8 +266,9 @@ def service_warnings(service: Object, old: Object | None) -> list[str]:
             ("externalIPs", external),
             ("SessionAffinity", spec.get("sessionAffinity") != "None"),
         )
-        warnings += [f"spec.{name} is ignored for headless services"
-                     for name, is_set in ignored if is_set]  # fmt: skip
+        warnings += [
+            f"spec.{name} is ignored for headless services" for name, is_set in ignored if is_set
+        ]
     for index, ip in enumerate(external):
         warnings += address_warnings(f"spec.externalIPs[{index}]", ip)
     if external and not headless and kind != "ExternalName":
@@ -329,5 +335,8 @@ def validate_families_update(after: Object, before: Object) -> list[FieldError]:
         return errors
     families, had = after.get("ipFamilies") or [], before.get("ipFamilies") or []
     shown = families if len(families) == len(had) else now  # upstream shows the addresses then
-    return errors + [invalid("spec.ipFamilies[0]", shown, "may not change once set")
-                     for new, old in zip(families, had, strict=False) if new != old]  # fmt: skip
+    return errors + [
+        invalid("spec.ipFamilies[0]", shown, "may not change once set")
+        for new, old in zip(families, had, strict=False)
+        if new != old
+    ]

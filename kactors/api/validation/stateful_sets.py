@@ -28,9 +28,14 @@ from kactors.api.validation.workloads import (
 
 _TEMPLATE: Final = "spec.template"
 _MUTABLE: Final = (
-    "replicas", "ordinals", "template", "updateStrategy", "revisionHistoryLimit",
-    "persistentVolumeClaimRetentionPolicy", "minReadySeconds",
-)  # fmt: skip
+    "replicas",
+    "ordinals",
+    "template",
+    "updateStrategy",
+    "revisionHistoryLimit",
+    "persistentVolumeClaimRetentionPolicy",
+    "minReadySeconds",
+)
 _IMMUTABLE: Final = k8s.update(
     k8s.immutable("spec.selector", shown_selector),
     k8s.immutable("spec.volumeClaimTemplates"),
@@ -81,13 +86,20 @@ def _check_selected_template(
 def _completed_template(spec: Object) -> Object:
     """Return the template with the volumes of its pods, and without the names that they get."""
     template: Object = spec.get("template") or {}
-    pod = {name: value for name, value in (template.get("spec") or {}).items()
-           if name not in {"hostname", "subdomain"}}  # fmt: skip
-    claims = [(claim.get("metadata") or {}).get("name") or ""
-              for claim in spec.get("volumeClaimTemplates") or ()]  # fmt: skip
+    pod = {
+        name: value
+        for name, value in (template.get("spec") or {}).items()
+        if name not in {"hostname", "subdomain"}
+    }
+    claims = [
+        (claim.get("metadata") or {}).get("name") or ""
+        for claim in spec.get("volumeClaimTemplates") or ()
+    ]
     if claims:
-        volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}}
-                   for name in dict.fromkeys(claims)]  # fmt: skip
+        volumes = [
+            {"name": name, "persistentVolumeClaim": {"claimName": name}}
+            for name in dict.fromkeys(claims)
+        ]
         others = [other for other in pod.get("volumes") or () if other.get("name") not in claims]
         pod["volumes"] = volumes + others
     return {**template, "spec": pod}

@@ -123,9 +123,11 @@ validate_volume_attributes_class: Final = k8s.table(
 
 def validate_volume_attributes_class_update(new: Object, old: Object) -> list[FieldError]:
     """Return the errors in an update of a VolumeAttributesClass, which is immutable."""
-    errors = [forbidden(name, f"updates to {name} are forbidden.")
-              for name in ("driverName", "parameters")
-              if (new.get(name) or None) != (old.get(name) or None)]  # fmt: skip
+    errors = [
+        forbidden(name, f"updates to {name} are forbidden.")
+        for name in ("driverName", "parameters")
+        if (new.get(name) or None) != (old.get(name) or None)
+    ]
     return errors + validate_volume_attributes_class(new)
 
 

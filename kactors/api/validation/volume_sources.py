@@ -21,8 +21,16 @@ from kactors.api.objects import Object
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import without_backsteps
 
-_HOST_PATH_TYPES: Final = ("", "BlockDevice", "CharDevice", "Directory", "DirectoryOrCreate",
-                           "File", "FileOrCreate", "Socket")  # fmt: skip
+_HOST_PATH_TYPES: Final = (
+    "",
+    "BlockDevice",
+    "CharDevice",
+    "Directory",
+    "DirectoryOrCreate",
+    "File",
+    "FileOrCreate",
+    "Socket",
+)
 _ISCSI_NAMES: Final = {
     "iqn": re.compile(r"iqn\.\d{4}-\d{2}\.([0-9A-Za-z.-]+)(:[^,;*&$|\s]+)\Z", re.ASCII),
     "eui": re.compile(r"^eui.[0-9A-Za-z]{16}\Z"),
@@ -137,8 +145,11 @@ def _check_quobyte_registry(source: Object, path: str) -> list[FieldError]:
     if len(source.get("tenant") or "") >= 65:
         detail = "must be a UUID and may not exceed a length of 64 characters"
         return [required(f"{path}.tenant", detail)]
-    return [invalid(f"{path}.registry", registry, detail)
-            for pair in registry.split(",") if not _is_host_and_port(pair)]  # fmt: skip
+    return [
+        invalid(f"{path}.registry", registry, detail)
+        for pair in registry.split(",")
+        if not _is_host_and_port(pair)
+    ]
 
 
 def _is_host_and_port(text: str) -> bool:

@@ -91,8 +91,10 @@ def _overlaps(volume: Object) -> list[str]:
         if not any(value is not None for value in source.values()):
             warnings.append(f"volume {name} (Projected) has no sources provided")
             continue
-        warnings += [f"volume {name} (Projected): overlapping paths: {collision}"
-                     for collision in _collisions(_projected(source), files)]  # fmt: skip
+        warnings += [
+            f"volume {name} (Projected): overlapping paths: {collision}"
+            for collision in _collisions(_projected(source), files)
+        ]
     return warnings
 
 
@@ -118,8 +120,11 @@ def _collisions(files: Sequence[_File], known: list[_File]) -> list[str]:
     collisions = []
     for path, source in files:
         entry = (path.rstrip("/"), source)
-        collisions += [f"{_describe_path(entry)} with {_describe_path(other)}" for other in known
-                  if entry[0] and other[0] and _paths_overlap(entry[0], other[0])]  # fmt: skip
+        collisions += [
+            f"{_describe_path(entry)} with {_describe_path(other)}"
+            for other in known
+            if entry[0] and other[0] and _paths_overlap(entry[0], other[0])
+        ]
         known.append(entry)
     return collisions
 
@@ -138,8 +143,11 @@ def persistent_volume_warnings(volume: Object, old: Object | None) -> list[str]:
     del old
     spec: Object = volume.get("spec") or {}
     annotations = (volume.get("metadata") or {}).get("annotations") or {}
-    warnings = [f"metadata.annotations[{key}]: {detail}"
-                for key, detail in _ANNOTATIONS.items() if key in annotations]  # fmt: skip
+    warnings = [
+        f"metadata.annotations[{key}]: {detail}"
+        for key, detail in _ANNOTATIONS.items()
+        if key in annotations
+    ]
     if spec.get("persistentVolumeReclaimPolicy") == "Recycle":
         warnings.append(
             "spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. "
@@ -149,8 +157,11 @@ def persistent_volume_warnings(volume: Object, old: Object | None) -> list[str]:
     for index, term in enumerate(required.get("nodeSelectorTerms") or ()):
         field_path = f"spec.nodeAffinity.required.nodeSelectorTerms[{index}]"
         warnings += term_warnings(term, field_path)
-    return warnings + [f"spec.{_SHOWN.get(kind, kind)}: {_OF_PODS[kind]}"
-                       for kind in _PERSISTENT if spec.get(kind) is not None]  # fmt: skip
+    return warnings + [
+        f"spec.{_SHOWN.get(kind, kind)}: {_OF_PODS[kind]}"
+        for kind in _PERSISTENT
+        if spec.get(kind) is not None
+    ]
 
 
 DEPRECATED_LABELS: Final = {
@@ -182,9 +193,11 @@ def term_warnings(term: Object, path: str, *, values: bool = False) -> list[str]
         if key in DEPRECATED_LABELS:
             warnings.append(f"{field_path}.key: {key} is {DEPRECATED_LABELS[key]}")
         if values:
-            warnings += [f"{field_path}.values[{position}]: {value} is invalid, {fault}"
-                         for position, value in enumerate(expression.get("values") or ())
-                         for fault in is_label_value(value)]  # fmt: skip
+            warnings += [
+                f"{field_path}.values[{position}]: {value} is invalid, {fault}"
+                for position, value in enumerate(expression.get("values") or ())
+                for fault in is_label_value(value)
+            ]
     return warnings
 
 
@@ -204,5 +217,8 @@ def runtime_class_warnings(obj: Object, old: Object | None) -> list[str]:
     """Return warnings about the node selector of a RuntimeClass."""
     del old
     labels = (obj.get("scheduling") or {}).get("nodeSelector") or {}
-    return [f"scheduling.nodeSelector: {DEPRECATED_LABELS[key]}"
-            for key in labels if key in DEPRECATED_LABELS]  # fmt: skip
+    return [
+        f"scheduling.nodeSelector: {DEPRECATED_LABELS[key]}"
+        for key in labels
+        if key in DEPRECATED_LABELS
+    ]

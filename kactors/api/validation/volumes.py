@@ -56,8 +56,11 @@ def validate_volumes(
         return {}, []
     valid: dict[str, Object] = {}
     errors: list[FieldError] = []
-    claims = [f"{pod_name}-{volume.get('name') or ''}" for volume in volumes
-              if pod_name and "ephemeral" in volume]  # fmt: skip
+    claims = [
+        f"{pod_name}-{volume.get('name') or ''}"
+        for volume in volumes
+        if pod_name and "ephemeral" in volume
+    ]
     for index, volume in enumerate(volumes):
         field_path, name = f"{path}[{index}]", volume.get("name") or ""
         own_errors = _check_source(volume, field_path, pod_name, any_token_path)
@@ -89,8 +92,10 @@ def _check_source(
         errors.append(invalid(f"{path}.name", name, fault))
     if "ephemeral" in volume and pod_name and name:
         claim = f"{pod_name}-{name}"
-        errors += [invalid(f"{path}.name", name, f'PVC name "{claim}": {fault}')
-                   for fault in is_dns1123_subdomain(claim)]  # fmt: skip
+        errors += [
+            invalid(f"{path}.name", name, f'PVC name "{claim}": {fault}')
+            for fault in is_dns1123_subdomain(claim)
+        ]
     return errors
 
 
@@ -178,8 +183,10 @@ def validate_mounts(
     """Return the errors in the mounts of a container, given the volumes of its pod."""
     errors: list[FieldError] = []
     path, points = f"{path}.volumeMounts", set()
-    devices = {device.get("name"): device.get("devicePath") or ""
-               for device in container.get("volumeDevices") or ()}  # fmt: skip
+    devices = {
+        device.get("name"): device.get("devicePath") or ""
+        for device in container.get("volumeDevices") or ()
+    }
     privileged = (container.get("securityContext") or {}).get("privileged")
     for index, mount in enumerate(container["volumeMounts"]):
         field_path = f"{path}[{index}]"
@@ -248,7 +255,9 @@ def validate_devices(
     container: Object, path: str, volumes: Mapping[str, Object]
 ) -> list[FieldError]:
     """Return the errors in the block devices of a container."""
-    mounts = {mount.get("name"): mount.get("mountPath") or ""
-              for mount in container.get("volumeMounts") or ()}  # fmt: skip
+    mounts = {
+        mount.get("name"): mount.get("mountPath") or ""
+        for mount in container.get("volumeMounts") or ()
+    }
     devices = container["volumeDevices"]
     return _DEVICES(devices, f"{path}.volumeDevices", volumes=volumes, mounts=mounts)

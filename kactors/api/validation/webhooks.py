@@ -306,8 +306,11 @@ def _check_overhead(amounts: Object, path: str) -> list[FieldError]:
 def _check_unique_tolerations(tolerations: Sequence[Object], path: str) -> list[FieldError]:
     names = ("key", "operator", "value", "effect")
     keys = [[toleration.get(name) or "" for name in names] for toleration in tolerations]
-    return [duplicate(f"{path}[{index}]", as_internal("core.Toleration", tolerations[index]))
-            for index, key in enumerate(keys) if key in keys[:index]]  # fmt: skip
+    return [
+        duplicate(f"{path}[{index}]", as_internal("core.Toleration", tolerations[index]))
+        for index, key in enumerate(keys)
+        if key in keys[:index]
+    ]
 
 
 validate_runtime_class: Final = k8s.table(

@@ -280,8 +280,9 @@ class NodeRestriction(Plugin):
                 return
         except NotFound as problem:
             raise request.refusal(f'error validating audience "{audience}": {problem}') from problem
-        right = Attributes(request.user, _AUDIENCE_VERB, "", audience, request.namespace,
-                           request.name)  # fmt: skip
+        right = Attributes(
+            request.user, _AUDIENCE_VERB, "", audience, request.namespace, request.name
+        )
         if not self.backend.authorizer.allows(right):
             raise request.refusal(
                 f'audience "{audience}" not found in pod spec volume, {request.user.name} is not '

@@ -22,8 +22,12 @@ _KIND: Final = "ValidatingAdmissionPolicy"
 _LONGEST_MESSAGE: Final = 5 * 1024
 _LONGEST_NOTE: Final = 10 * 1024
 _AUDITED_MAX: Final = 50
-_CODES: Final = {"Invalid": 422, "Forbidden": 403, "Unauthorized": 401,
-                 "RequestEntityTooLarge": 413}  # fmt: skip
+_CODES: Final = {
+    "Invalid": 422,
+    "Forbidden": 403,
+    "Unauthorized": 401,
+    "RequestEntityTooLarge": 413,
+}
 #: Annotates the audit events of a request that fails a validation.
 _FAILURE: Final = "validation.policy.admission.k8s.io/validation_failure"
 

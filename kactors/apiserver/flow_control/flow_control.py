@@ -270,8 +270,11 @@ class FlowControl:
 
         self._flows.clear()
         levels = {entry.name: entry.object for entry in self._level_cache.select(EVERYTHING)}
-        limited = {name: obj["spec"]["limited"] for name, obj in levels.items()
-                   if obj["spec"]["type"] == "Limited"}  # fmt: skip
+        limited = {
+            name: obj["spec"]["limited"]
+            for name, obj in levels.items()
+            if obj["spec"]["type"] == "Limited"
+        }
         total = sum(limits["nominalConcurrencyShares"] for limits in limited.values())
         before, self._levels = self._levels, {}
         for name, spec in limited.items():

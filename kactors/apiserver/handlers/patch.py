@@ -35,8 +35,9 @@ _META: Final = (
 _OPERATION: Final = ("op", "path", "from", "value")
 _MISTYPED: Final = re.compile(r"json: cannot unmarshal (\w+)(?: (\S+))? into Go .* of type (.+)")
 _GO_KINDS: Final = {
-    "array": ("slice", "[]interface {}"), "object": ("map", "map[string]interface {}"),
-}  # fmt: skip
+    "array": ("slice", "[]interface {}"),
+    "object": ("map", "map[string]interface {}"),
+}
 _NUMBERS: Final = ("int32", "int64", "float64")
 _PARTS: Final = {"[]": "slice from", "map[": "map from", "v1.": "struct from:"}
 

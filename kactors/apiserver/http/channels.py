@@ -26,8 +26,13 @@ from kactors.transport.streams import StreamBroken
 STDIN, STDOUT, STDERR, ERROR, RESIZE = range(5)
 #: Says that a channel has ended; the channel's number follows.
 _ENDED: Final = 255
-_NAMES: Final = {"stdin": STDIN, "stdout": STDOUT, "stderr": STDERR, "error": ERROR,
-                 "resize": RESIZE}  # fmt: skip
+_NAMES: Final = {
+    "stdin": STDIN,
+    "stdout": STDOUT,
+    "stderr": STDERR,
+    "error": ERROR,
+    "resize": RESIZE,
+}
 #: The WebSocket subprotocols; clients that offer none get the oldest.
 _WEBSOCKET: Final = (
     "",

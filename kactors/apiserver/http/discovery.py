@@ -30,8 +30,19 @@ AGGREGATED: Final = ";g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 
 def root(resources: Iterable[Resource]) -> Object:
     """Return the document at ``/``, a list of paths."""
-    paths = {"/api", "/api/v1", "/apis", "/healthz", "/livez", "/metrics", "/metrics/slis",
-             "/openapi/v2", "/openapi/v3", "/readyz", "/version"}  # fmt: skip
+    paths = {
+        "/api",
+        "/api/v1",
+        "/apis",
+        "/healthz",
+        "/livez",
+        "/metrics",
+        "/metrics/slis",
+        "/openapi/v2",
+        "/openapi/v3",
+        "/readyz",
+        "/version",
+    }
     for group_version in group_versions(resources):
         if group_version.group:
             paths |= {f"/apis/{group_version.group}", f"/apis/{group_version.name}"}

@@ -44,13 +44,18 @@ _LIST: Final = (
 )  # fmt: skip
 _WRITE: Final = ("dryRun", "fieldManager", "fieldValidation")
 _DELETE: Final = (
-    "dryRun", "gracePeriodSeconds", "ignoreStoreReadErrorWithClusterBreakingPotential",
-    "orphanDependents", "propagationPolicy",
-)  # fmt: skip
+    "dryRun",
+    "gracePeriodSeconds",
+    "ignoreStoreReadErrorWithClusterBreakingPotential",
+    "orphanDependents",
+    "propagationPolicy",
+)
 _TYPES: Final = ("application/json", "application/yaml")
 _PATCHES: Final = (
-    "application/json-patch+json", "application/merge-patch+json", "application/apply-patch+yaml"
-)  # fmt: skip
+    "application/json-patch+json",
+    "application/merge-patch+json",
+    "application/apply-patch+yaml",
+)
 
 
 class PathOperation(NamedTuple):
@@ -82,8 +87,11 @@ _ON_ALL: Final = (
     PathOperation("delete", "deletecollection", "deletecollection", _LIST),
 )
 _ON_ONE: Final = (
-    _GET, _PUT, PathOperation("delete", "delete", "delete", _DELETE, (202,), "options"), _PATCH
-)  # fmt: skip
+    _GET,
+    _PUT,
+    PathOperation("delete", "delete", "delete", _DELETE, (202,), "options"),
+    _PATCH,
+)
 _CODES: Final = {200: "OK", 201: "Created", 202: "Accepted"}
 
 
@@ -172,9 +180,11 @@ class _PathWriter:
             "operationId": f"{verb}{self._prefix}{scope}{kind}{subresource.capitalize()}{end}",
             "x-kubernetes-action": action.name,
             "x-kubernetes-group-version-kind": {
-                "group": resource.group, "version": resource.version, "kind": kind
+                "group": resource.group,
+                "version": resource.version,
+                "kind": kind,
             },
-        }  # fmt: skip
+        }
         parameters = (
             [_describe_parameter(parameter, old=old) for parameter in action.parameters]
             if own

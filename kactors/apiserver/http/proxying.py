@@ -192,9 +192,15 @@ _FORWARDED: Final = frozenset((b"x-forwarded-for", b"x-forwarded-uri"))
 
 #: Headers of an answer that are written anew, or are about the server's own pages.
 _OF_ANSWER: Final = frozenset(
-    (b"content-type", b"date", b"access-control-allow-credentials", b"access-control-allow-headers",
-     b"access-control-allow-methods", b"access-control-allow-origin")
-)  # fmt: skip
+    (
+        b"content-type",
+        b"date",
+        b"access-control-allow-credentials",
+        b"access-control-allow-headers",
+        b"access-control-allow-methods",
+        b"access-control-allow-origin",
+    )
+)
 
 
 _NO_REDIRECTS: Final = b"the backend attempted to redirect this request, which is not permitted"

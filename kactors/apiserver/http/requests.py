@@ -29,8 +29,13 @@ from kactors.transport.http.websocket import PROTOCOL_HEADER, is_websocket, prot
 # Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/request/requestinfo.go`` of Kubernetes.
 
 
-_VERBS: Final = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch",
-                 "DELETE": "delete"}  # fmt: skip
+_VERBS: Final = {
+    "GET": "get",
+    "POST": "create",
+    "PUT": "update",
+    "PATCH": "patch",
+    "DELETE": "delete",
+}
 _ON_ALL: Final = {"get": "list", "delete": "deletecollection"}
 
 

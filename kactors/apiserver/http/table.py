@@ -25,8 +25,9 @@ _INCLUDES: Final = ("", "Metadata", "Object", "None")
 _WITHOUT_TABLE: Final = frozenset(
     ("approval", "binding", "ephemeralcontainers", "eviction", "finalize", "resize", "token")
 )
-_WITHOUT_STATUS_TABLE: Final = frozenset(("apiservices", "customresourcedefinitions",
-                                          "resourceclaims"))  # fmt: skip
+_WITHOUT_STATUS_TABLE: Final = frozenset(
+    ("apiservices", "customresourcedefinitions", "resourceclaims")
+)
 
 
 def has_table(target: ResourcePath, resource: Resource | None) -> bool:

@@ -177,8 +177,10 @@ class Quotas:
             more = dict(usage)
             if change.before is not None and in_scope(quota, *change.kind, change.before):
                 less = usage_of(*change.kind, change.before, now_ns=now_ns)
-                more = {name: amount - less[name] if name in less else amount
-                        for name, amount in usage.items()}  # fmt: skip
+                more = {
+                    name: amount - less[name] if name in less else amount
+                    for name, amount in usage.items()
+                }
             used = _with(quota, change, more)
             if used is not None:
                 charged.append(

@@ -171,8 +171,11 @@ def device_slice(operation: CreateDriver, node: str) -> Object:
 
     Source: kubernetes test/integration/scheduler_perf/dra.go (``resourceSlice``).
     """
-    attributes = {"model": {"string": "A100"}, "family": {"string": "GPU"},
-                  "driverVersion": {"version": "1.2.3"}}  # fmt: skip
+    attributes = {
+        "model": {"string": "A100"},
+        "family": {"string": "GPU"},
+        "driverVersion": {"version": "1.2.3"},
+    }
     return {
         "apiVersion": "resource.k8s.io/v1",
         "kind": "ResourceSlice",

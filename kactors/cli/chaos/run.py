@@ -282,10 +282,13 @@ def _run_live(
             if real:
                 check_tools()
             live_options = LiveOptions(
-                data=Path(directory), runtime=runtime if real else "", progress=look,
-                keep_going=options.keep_going, acceptance=options.acceptance,
+                data=Path(directory),
+                runtime=runtime if real else "",
+                progress=look,
+                keep_going=options.keep_going,
+                acceptance=options.acceptance,
                 without=lambda part: echo(f"not supported in a live run: {part}", err=True),
-            )  # fmt: skip
+            )
             return run_live(loaded.scenario, seed, live_options)
         except (LiveClusterError, ImageError) as problem:
             raise click.ClickException(str(problem)) from problem

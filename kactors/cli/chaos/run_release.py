@@ -38,9 +38,16 @@ CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 _FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
 #: Those of `kactors.resilience.runs.events`, which the help should not wait for.
 EVENT_NAMES: Final = (
-    "rollout", "bad-rollout", "drain", "drain-all", "node-loss", "zone-loss", "control-plane",
-    "helm-upgrade", "helm-rollback",
-)  # fmt: skip
+    "rollout",
+    "bad-rollout",
+    "drain",
+    "drain-all",
+    "node-loss",
+    "zone-loss",
+    "control-plane",
+    "helm-upgrade",
+    "helm-rollback",
+)
 
 
 class _EventName(click.Choice):  # type: ignore[type-arg]  # it is not generic in click 8.1

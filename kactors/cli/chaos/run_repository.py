@@ -21,9 +21,15 @@ if TYPE_CHECKING:
     from kactors.resilience.report.result import Result
 
 _OF_ONE_RELEASE: Final = (
-    "values", "settings", "previous_values", "previous_settings", "release", "patches",
-    "write_events", "report",
-)  # fmt: skip
+    "values",
+    "settings",
+    "previous_values",
+    "previous_settings",
+    "release",
+    "patches",
+    "write_events",
+    "report",
+)
 
 
 def run_repository(context: click.Context, root: Path, acceptance: Acceptance) -> int:

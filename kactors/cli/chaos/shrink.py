@@ -186,10 +186,15 @@ def _shrink_scenario(
 
     until = inf if max_time is None else time() + max_time
     smallest = shrink_file(
-        str(file), seed, runs, images=images, on_smaller=on_smaller, until=until,
+        str(file),
+        seed,
+        runs,
+        images=images,
+        on_smaller=on_smaller,
+        until=until,
         progress=lambda text: line.show(f"shrinking: {text}"),
         on_smallest=lambda outcome: write_report(outcome, report),
-    )  # fmt: skip
+    )
     if smallest is not None and not smallest.complete:
         line.clear()
         if time() < until:

@@ -25,7 +25,7 @@ else:
 class OutputPath(_FileType):
     """A file to write, or '-' for standard output; the command receives it as a text file.
 
-    The file is replaced as a whole, by each `kactors.console.safe_output.write_text`. If the command fails
+    The file is replaced as a whole, by each `safe_output.write_text`. If the command fails
     or is interrupted before, the file keeps its earlier content. One that cannot be written costs
     a warning, before the work and after it: the result is on the terminal.
     """

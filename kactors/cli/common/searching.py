@@ -225,16 +225,27 @@ def search_options(
         max_time_option(earlier=spellings.get("max-time", ())),
         fault_option(default_text=faults_text, earlier=spellings.get("fault", ())),
         shared_option(
-            JOBS, "-j", default=platforms.usable_cores, default_text="one for each core",
+            JOBS,
+            "-j",
+            default=platforms.usable_cores,
+            default_text="one for each core",
             callback=_workers,
         ),
         click.option(
-            "--engine", metavar="dask://HOST:PORT", callback=_parse_engine, is_eager=True,
-            expose_value=False, hidden=not has_engine,
+            "--engine",
+            metavar="dask://HOST:PORT",
+            callback=_parse_engine,
+            is_eager=True,
+            expose_value=False,
+            hidden=not has_engine,
             help="Run on the workers of this Dask cluster instead of local processes.",
         ),
-        replays_option, shared_option(RESUME), report_option, junit_option, json_option,
-    ]  # fmt: skip
+        replays_option,
+        shared_option(RESUME),
+        report_option,
+        junit_option,
+        json_option,
+    ]
     if has_verdict:
         options += [strict_option, accept_options]
 

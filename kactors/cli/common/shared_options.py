@@ -1,4 +1,4 @@
-"""The options of `kactors.console.search_options` for click, and hidden earlier spellings of options."""
+"""The options of all searches for click, and the hidden earlier spellings of options."""
 
 from __future__ import annotations
 

@@ -71,13 +71,19 @@ def play() -> None:
 @play.command(name=_START, hidden=True)
 @click.argument("source", metavar="[SCENARIO|DUMP]", required=False)
 @click.option(
-    "--masters", type=click.IntRange(1, 7), default=3, show_default=True,
+    "--masters",
+    type=click.IntRange(1, 7),
+    default=3,
+    show_default=True,
     help="Number of control plane nodes.",
-)  # fmt: skip
+)
 @click.option(
-    "--nodes", type=click.IntRange(0, 5000), default=10, show_default=True,
+    "--nodes",
+    type=click.IntRange(0, 5000),
+    default=10,
+    show_default=True,
     help="Number of worker nodes.",
-)  # fmt: skip
+)
 @kubernetes_option
 @detail_options
 @click.option(

@@ -151,9 +151,12 @@ def why(pod: str, namespace: str, data: Path) -> None:
 @click.command()
 @click.argument("description")
 @click.option(
-    "--for", "seconds", metavar="DURATION", type=DURATION,
+    "--for",
+    "seconds",
+    metavar="DURATION",
+    type=DURATION,
     help=f"End the fault after this time, {_DURATION}.  [default: lasts until healed]",
-)  # fmt: skip
+)
 @play_data_option
 def fault(description: str, seconds: float | None, data: Path) -> None:
     """Inject a fault now.
@@ -236,5 +239,17 @@ def page(data: Path) -> None:
 
 
 COMMANDS: Final = (
-    forward, back, stop, go, step, speed, status, why, fault, heal, save, incident, page,
-)  # fmt: skip
+    forward,
+    back,
+    stop,
+    go,
+    step,
+    speed,
+    status,
+    why,
+    fault,
+    heal,
+    save,
+    incident,
+    page,
+)

@@ -173,9 +173,12 @@ def etcd(
     tls = tls_for(name, certs, insecure=insecure)
     try:
         front = front_of(
-            listen_client_urls, cert_file, key_file, trusted_ca_file,
+            listen_client_urls,
+            cert_file,
+            key_file,
+            trusted_ca_file,
             client_cert_auth=client_cert_auth,
-        )  # fmt: skip
+        )
         config = MemberConfig(
             name=name,
             initial=urls_of(initial_cluster),

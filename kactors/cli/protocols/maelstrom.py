@@ -29,9 +29,15 @@ WORKLOADS: Final = (
 )  # fmt: skip
 TOPOLOGIES: Final = ("grid", "line", "total", "tree", "tree2", "tree3", "tree4")
 MODELS: Final = (
-    "read-uncommitted", "read-committed", "repeatable-read", "snapshot-isolation", "serializable",
-    "conflict-serializable", "strict-serializable", "strong-serializable",
-)  # fmt: skip
+    "read-uncommitted",
+    "read-committed",
+    "repeatable-read",
+    "snapshot-isolation",
+    "serializable",
+    "conflict-serializable",
+    "strict-serializable",
+    "strong-serializable",
+)
 _TRANSACTIONS: Final = ("txn-list-append", "txn-rw-register")
 #: The parameters that only some workloads read, and these workloads.
 _OF_WORKLOADS: Final[dict[str, tuple[str, ...]]] = {
@@ -265,9 +271,14 @@ def maelstrom(
     runs = search.runs if spelling_of("max_time") == "--budget" else search.runs_wanted
     try:
         campaign, failed = SubjectHunt(
-            source=MaelstromSource(settings), runner=search.runner, files=search.files,
-            seed=search.seed, shrinks=shrink, keep_going=keep_going, on_run=keep_latest,
-        ).run(runs)  # fmt: skip
+            source=MaelstromSource(settings),
+            runner=search.runner,
+            files=search.files,
+            seed=search.seed,
+            shrinks=shrink,
+            keep_going=keep_going,
+            on_run=keep_latest,
+        ).run(runs)
     except CannotStart as problem:
         raise click.UsageError(str(problem)) from None
     outcome = failed.outcome if failed else next(iter(outcomes), None)

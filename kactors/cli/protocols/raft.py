@@ -217,9 +217,14 @@ def hunt_command(
 
     explainer = hunt_report.Explainer(source, runner, search.seed, shrinks=shrink)
     campaign, failed = SubjectHunt(
-        source=source, runner=runner, files=search.files, seed=search.seed, shrinks=shrink,
-        keep_going=keep_going, on_found=explainer.announce,
-    ).run(runs, failed_check)  # fmt: skip
+        source=source,
+        runner=runner,
+        files=search.files,
+        seed=search.seed,
+        shrinks=shrink,
+        keep_going=keep_going,
+        on_found=explainer.announce,
+    ).run(runs, failed_check)
     campaign.sums["cpu_s"] = campaign.sums.get("cpu_s", 0.0) + checks_s
     explanation = "" if failed is None else explainer.document(failed)
     body, judgement = hunt_report.conclude(

@@ -125,9 +125,12 @@ def store(
                 source = source.measured()
         hunt = SubjectHunt(
             source=source,
-            runner=search.runner, files=search.files, seed=search.seed, shrinks=shrink,
+            runner=search.runner,
+            files=search.files,
+            seed=search.seed,
+            shrinks=shrink,
             keep_going=keep_going and is_hunt,
-        )  # fmt: skip
+        )
         if is_hunt:
             campaign, outcome, judgement = _hunt(
                 hunt, search.runs_wanted, needs_outcome=history is not None

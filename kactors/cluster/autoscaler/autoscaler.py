@@ -186,8 +186,11 @@ class ClusterAutoscaler(Actor):
         self, coming: Sequence[Object] = (), placed: Sequence[tuple[Object, str]] = ()
     ) -> ClusterModel:
         replaced = {name_of(node) for node in coming}
-        nodes = [node for node in self._nodes.list()
-                 if not _is_to_be_deleted(node) and name_of(node) not in replaced]  # fmt: skip
+        nodes = [
+            node
+            for node in self._nodes.list()
+            if not _is_to_be_deleted(node) and name_of(node) not in replaced
+        ]
         others = {kind: indexer.list() for kind, indexer in self._others.items()}
         pods = [  # a node that is coming gets its daemons from the model
             pod
@@ -389,8 +392,11 @@ class ClusterAutoscaler(Actor):
     async def _set_deletion_taint(self, name: str, *, there: bool) -> None:
         nodes = self._client.resource("nodes")
         node = await nodes.get(name)
-        taints = [taint for taint in field(node, "spec", "taints", default=()) or ()
-                  if taint["key"] != TO_BE_DELETED]  # fmt: skip
+        taints = [
+            taint
+            for taint in field(node, "spec", "taints", default=()) or ()
+            if taint["key"] != TO_BE_DELETED
+        ]
         if there:
             taints.append({"key": TO_BE_DELETED, "effect": "NoSchedule"})
         if there != _is_to_be_deleted(node):

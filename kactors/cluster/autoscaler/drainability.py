@@ -35,8 +35,12 @@ OVERDUE_SECONDS: Final = 30
 _MIRROR: Final = "kubernetes.io/config.mirror"
 _SECOND: Final = 10**9
 #: Kinds whose pods are created anew elsewhere, with the API group that the kind must have.
-_REPLICATED: Final = {"ReplicationController": None, "Job": None, "ReplicaSet": None,
-                      "StatefulSet": "apps"}  # fmt: skip
+_REPLICATED: Final = {
+    "ReplicationController": None,
+    "Job": None,
+    "ReplicaSet": None,
+    "StatefulSet": "apps",
+}
 
 
 class Fate(Enum):
@@ -142,8 +146,9 @@ def _safe_to_evict_rule(pod: Object, _: DrainContext) -> Answer:
 def _terminal_rule(pod: Object, _: DrainContext) -> Answer:
     phase = field(pod, "status", "phase")
     succeeded = phase == "Succeeded" and field(pod, "spec", "restartPolicy") in {
-        "Never", "OnFailure"
-    }  # fmt: skip
+        "Never",
+        "OnFailure",
+    }
     return Fate.EVICTED if succeeded or phase == "Failed" else None
 
 

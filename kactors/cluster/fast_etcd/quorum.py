@@ -50,8 +50,16 @@ class Seat:
     """
 
     __slots__ = (
-        "due_ns", "heard_ns", "host", "id", "leader", "machine", "received", "revision", "term",
-    )  # fmt: skip
+        "due_ns",
+        "heard_ns",
+        "host",
+        "id",
+        "leader",
+        "machine",
+        "received",
+        "revision",
+        "term",
+    )
 
     def __init__(self, host: str, member_id: int) -> None:
         self.host = host

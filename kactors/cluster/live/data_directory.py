@@ -180,10 +180,15 @@ class DataDirectory:
             )
         else:
             settings.check_same(
-                masters=masters, nodes=nodes, knobs=knobs, without=without,
-                ip_families=ip_families, runtime=runtime, cri_socket=cri_socket,
+                masters=masters,
+                nodes=nodes,
+                knobs=knobs,
+                without=without,
+                ip_families=ip_families,
+                runtime=runtime,
+                cri_socket=cri_socket,
                 kubernetes=kubernetes,
-            )  # fmt: skip
+            )
         if IPV6 in settings.ip_families and (settings.images if images is None else images):
             from kactors.cluster.live.containers.services import check_ipv6
 

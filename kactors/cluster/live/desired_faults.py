@@ -128,11 +128,15 @@ class DesiredFaults:
         """Return the faults as a line of JSON."""
         plain = {
             "rules": [rule.as_json() for rule in self.rules],
-            "spared": self.spared, "down": sorted(self.down), "paused": sorted(self.paused),
-            "jumps": self.jumps, "drifts": self.drifts, "kills": self.kills,
+            "spared": self.spared,
+            "down": sorted(self.down),
+            "paused": sorted(self.paused),
+            "jumps": self.jumps,
+            "drifts": self.drifts,
+            "kills": self.kills,
             "stopped": sorted(self.stopped),
             "disks": {host: disk.settings() for host, disk in self.disks.items()},
-        }  # fmt: skip
+        }
         return json.dumps(plain).encode() + b"\n"
 
     @classmethod
@@ -141,11 +145,15 @@ class DesiredFaults:
         plain = json.loads(line)
         return cls(
             rules=[DesiredRule.from_json(rule) for rule in plain["rules"]],
-            spared=tuple(plain["spared"]), down=set(plain["down"]), paused=set(plain["paused"]),
-            jumps=plain["jumps"], drifts=plain["drifts"], kills=plain["kills"],
+            spared=tuple(plain["spared"]),
+            down=set(plain["down"]),
+            paused=set(plain["paused"]),
+            jumps=plain["jumps"],
+            drifts=plain["drifts"],
+            kills=plain["kills"],
             stopped=set(plain["stopped"]),
             disks={host: DiskFaults(**settings) for host, settings in plain["disks"].items()},
-        )  # fmt: skip
+        )
 
     def rules_of(self, owner: str) -> Sequence[DesiredRule]:
         """Return the rules of one fault."""

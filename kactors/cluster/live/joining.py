@@ -180,9 +180,10 @@ class JoinServer:
         return {
             "nodes": names,
             "settings": self._data.settings().to_json(),
-            "tokens": {name: text for node in names for name, text in
-                       issue_tokens(authority, node).items()},
-        }  # fmt: skip
+            "tokens": {
+                name: text for node in names for name, text in issue_tokens(authority, node).items()
+            },
+        }
 
     def _certify(self, requests: dict[str, str]) -> dict[str, Any]:
         """Sign the certificate requests of nodes that have joined."""

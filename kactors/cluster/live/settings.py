@@ -128,9 +128,14 @@ class LiveSettings:
         ports = range(self.etcd_port, self.etcd_port + self.masters) if self.etcd_port else ()
         urls = tuple([f"http://{_ADDRESS}:{port}" for port in ports])
         topology = Topology.of(
-            self.masters, self.nodes, knobs=knobs, without=self.without, etcd_clients=urls,
-            ip_families=self.ip_families, kubernetes=self.kubernetes,
-        )  # fmt: skip
+            self.masters,
+            self.nodes,
+            knobs=knobs,
+            without=self.without,
+            etcd_clients=urls,
+            ip_families=self.ip_families,
+            kubernetes=self.kubernetes,
+        )
         if not self.runtime:
             return topology
         capacity = self.capacity or machine_capacity()

@@ -74,8 +74,11 @@ class SigningAuthority:
         Only its DNS names and IP addresses become alternative names: other kinds would make it
         valid for a host in the cluster's own transport.
         """
-        names = [name for name in alternative_names(request)
-                 if isinstance(name, x509.DNSName | x509.IPAddress)]  # fmt: skip
+        names = [
+            name
+            for name in alternative_names(request)
+            if isinstance(name, x509.DNSName | x509.IPAddress)
+        ]
         usages = list(usages)
         counted_from = now if lifetime < _SHORT_LIVED else now - BACKDATED
         end = min(counted_from + lifetime, self.certificate.not_valid_after_utc)

@@ -70,9 +70,11 @@ def _fault_of_kubelet_client(request: x509.CertificateSigningRequest, usages: Se
     if fault := _fault_of_node(request):
         return fault
     for kind, name in (
-        (x509.DNSName, "DNS"), (x509.RFC822Name, "Email"), (x509.IPAddress, "IP"),
+        (x509.DNSName, "DNS"),
+        (x509.RFC822Name, "Email"),
+        (x509.IPAddress, "IP"),
         (x509.UniformResourceIdentifier, "URI"),
-    ):  # fmt: skip
+    ):
         if any(isinstance(name, kind) for name in alternative_names(request)):
             return f"{name} subjectAltNames are not allowed"
     return _fault_of_usages(usages, _CLIENT)
@@ -147,8 +149,14 @@ def _parse_request(signing: Object) -> x509.CertificateSigningRequest:
 
 
 def _true_condition(kind: str, reason: str, message: str, now: str) -> Object:
-    return {"type": kind, "status": "True", "reason": reason, "message": message,
-            "lastUpdateTime": now, "lastTransitionTime": now}  # fmt: skip
+    return {
+        "type": kind,
+        "status": "True",
+        "reason": reason,
+        "message": message,
+        "lastUpdateTime": now,
+        "lastTransitionTime": now,
+    }
 
 
 class _Certificates(ObjectController):

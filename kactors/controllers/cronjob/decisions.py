@@ -288,8 +288,10 @@ def _age(job: Object) -> tuple[bool, str, str]:
 
 def _jobs_beyond_history_limits(cron_job: Object, jobs: Sequence[Object]) -> tuple[Object, ...]:
     surplus: list[Object] = []
-    for kind, key, default in (("Complete", "successfulJobsHistoryLimit", 3),
-                               ("Failed", "failedJobsHistoryLimit", 1)):  # fmt: skip
+    for kind, key, default in (
+        ("Complete", "successfulJobsHistoryLimit", 3),
+        ("Failed", "failedJobsHistoryLimit", 1),
+    ):
         limit: int = field(cron_job, "spec", key, default=default)
         ended = [job for job in jobs if is_finished(job) and is_true(job, kind)]
         ended.sort(key=_age)

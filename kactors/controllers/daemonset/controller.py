@@ -156,8 +156,11 @@ class DaemonSetController(ObjectController):
         if satisfied:
             await self._truncate_history(daemon_set, history, pods)
         min_ready: int = field(daemon_set, "spec", "minReadySeconds", default=0)
-        waits = [wait, next_check(pods, min_ready, now_ns),
-                 None if satisfied else EXPECTATIONS_TIMEOUT]  # fmt: skip
+        waits = [
+            wait,
+            next_check(pods, min_ready, now_ns),
+            None if satisfied else EXPECTATIONS_TIMEOUT,
+        ]
         return min((wait for wait in waits if wait is not None), default=None)
 
     async def _history(self, daemon_set: Object, selector: LabelSelector) -> RevisionHistory:

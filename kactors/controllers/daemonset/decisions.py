@@ -54,8 +54,13 @@ def _tolerations(spec: Object) -> list[Object]:
     """Return the tolerations of a DaemonSet's pods, including those for unhealthy nodes."""
     added = [{"key": key, "operator": "Exists", "effect": effect} for key, effect in _TOLERATED]
     if spec.get("hostNetwork"):
-        added.append({"key": "node.kubernetes.io/network-unavailable", "operator": "Exists",
-                      "effect": "NoSchedule"})  # fmt: skip
+        added.append(
+            {
+                "key": "node.kubernetes.io/network-unavailable",
+                "operator": "Exists",
+                "effect": "NoSchedule",
+            }
+        )
     # One of the template that differs only by a time limit loses that limit.
     own = [
         unlimited
@@ -104,8 +109,9 @@ def target_node(pod: Object) -> str:
     """Return the node of a DaemonSet's pod, even before it is scheduled; empty if there is none."""
     if bound := node_of(pod):
         return bound
-    terms = field(pod, "spec", "affinity", "nodeAffinity", _REQUIRED, "nodeSelectorTerms",
-                  default=())  # fmt: skip
+    terms = field(
+        pod, "spec", "affinity", "nodeAffinity", _REQUIRED, "nodeSelectorTerms", default=()
+    )
     for term in terms:
         for requirement in term.get("matchFields") or ():
             if (
@@ -222,8 +228,9 @@ def _by_node(pods: Sequence[Object]) -> dict[str, list[Object]]:
     """
     by_node: dict[str, list[Object]] = {}
     left = [pod for pod in pods if not (is_terminal(pod) and is_being_deleted(pod))]
-    for pod in sorted(left, key=lambda pod: (not node_of(pod), creation_time_of(pod),
-                                              name_of(pod))):  # fmt: skip
+    for pod in sorted(
+        left, key=lambda pod: (not node_of(pod), creation_time_of(pod), name_of(pod))
+    ):
         if name := target_node(pod):
             by_node.setdefault(name, []).append(pod)
     return by_node
@@ -241,8 +248,14 @@ def _is_updated(daemon_set: Object, digest: str, pod: Object) -> bool:
 
 
 class _Step:
-    def __init__(self, daemon_set: Object, digest: str, nodes: Mapping[str, Fitness],
-                 pods: Sequence[Object], now_ns: int) -> None:  # fmt: skip
+    def __init__(
+        self,
+        daemon_set: Object,
+        digest: str,
+        nodes: Mapping[str, Fitness],
+        pods: Sequence[Object],
+        now_ns: int,
+    ) -> None:
         self.daemon_set, self.digest = daemon_set, digest
         self.nodes = nodes
         self.now_ns = now_ns

@@ -67,8 +67,13 @@ def plan(
 
 
 class _Step:
-    def __init__(self, deployment: Object, sets: Sequence[Object],
-                 pods: Mapping[str, Sequence[Object]], now_ns: int) -> None:  # fmt: skip
+    def __init__(
+        self,
+        deployment: Object,
+        sets: Sequence[Object],
+        pods: Mapping[str, Sequence[Object]],
+        now_ns: int,
+    ) -> None:
         self.deployment = deployment
         self.limits: Limits = limits_of(deployment)
         self.now_ns = now_ns
@@ -175,8 +180,12 @@ class _Step:
         if any(field(old, "status", "replicas") for old in self.olds):
             return True
         new_uid = uid_of(self.new) if self.new else None
-        if any(not is_terminal(pod) for uid, pods in self.pods.items() if uid != new_uid
-               for pod in pods):  # fmt: skip
+        if any(
+            not is_terminal(pod)
+            for uid, pods in self.pods.items()
+            if uid != new_uid
+            for pod in pods
+        ):
             return True
         if self.new is None:
             self._plan_new_replica_set(self.limits.desired)

@@ -32,9 +32,13 @@ ROLLBACK_TO: Final = "deprecated.deployment.rollback.to"
 
 _NAME_MAX: Final = 253
 _NOT_COPIED: Final = (
-    "kubectl.kubernetes.io/last-applied-configuration", REVISION, HISTORY, DESIRED, MAX,
+    "kubectl.kubernetes.io/last-applied-configuration",
+    REVISION,
+    HISTORY,
+    DESIRED,
+    MAX,
     ROLLBACK_TO,
-)  # fmt: skip
+)
 
 
 def _int_or_zero(text: str | None) -> int:
@@ -134,8 +138,9 @@ def new_replica_set(deployment: Object, revision: int, limits: Limits, replicas:
 
 
 def _copied_annotations(deployment: Object) -> dict[str, str]:
-    return {key: value for key, value in annotations_of(deployment).items()
-            if key not in _NOT_COPIED}  # fmt: skip
+    return {
+        key: value for key, value in annotations_of(deployment).items() if key not in _NOT_COPIED
+    }
 
 
 def _replica_annotations(limits: Limits) -> dict[str, str]:
@@ -228,5 +233,8 @@ def _roll_back_to(deployment: Object, replica_set: Object, revision: int) -> Rol
     own = {key: value for key, value in annotations_of(deployment).items() if key in _NOT_COPIED}
     annotations = own | _copied_annotations(replica_set)
     deployment = replaced(deployment, annotations, "metadata", "annotations")
-    return Rollback(replaced(deployment, earlier, "spec", "template"), "DeploymentRollback",
-                    f'Rolled back deployment "{name}" to revision {revision}')  # fmt: skip
+    return Rollback(
+        replaced(deployment, earlier, "spec", "template"),
+        "DeploymentRollback",
+        f'Rolled back deployment "{name}" to revision {revision}',
+    )

@@ -119,8 +119,9 @@ def old_sets_replicas(limits: Limits, new: SetCount, olds: Sequence[SetCount]) -
         count = max(0, min(spare, old.replicas))
         sets[name] = old.with_replicas(old.replicas - count)
         spare -= count
-    return {old.name: sets[old.name].replicas for old in olds
-            if sets[old.name].replicas != old.replicas}  # fmt: skip
+    return {
+        old.name: sets[old.name].replicas for old in olds if sets[old.name].replicas != old.replicas
+    }
 
 
 def proportional_replicas(

@@ -58,8 +58,13 @@ def calculate_status(
     enough = available >= limits.least_available
     word = "has" if enough else "does not have"
     reason = "MinimumReplicasAvailable" if enough else "MinimumReplicasUnavailable"
-    condition = _new_condition("Available", "True" if enough else "False", reason,
-                           f"Deployment {word} minimum availability.", now_ns)  # fmt: skip
+    condition = _new_condition(
+        "Available",
+        "True" if enough else "False",
+        reason,
+        f"Deployment {word} minimum availability.",
+        now_ns,
+    )
     conditions = field(deployment, "status", "conditions", default=())
     status["conditions"] = set_condition(conditions, condition)
     return status
@@ -67,8 +72,14 @@ def calculate_status(
 
 def _new_condition(kind: str, status: str, reason: str, message: str, now_ns: int) -> Object:
     now = format_time(now_ns)
-    return {"type": kind, "status": status, "reason": reason, "message": message,
-            "lastUpdateTime": now, "lastTransitionTime": now}  # fmt: skip
+    return {
+        "type": kind,
+        "status": status,
+        "reason": reason,
+        "message": message,
+        "lastUpdateTime": now,
+        "lastTransitionTime": now,
+    }
 
 
 def has_deadline(deployment: Object) -> bool:
@@ -169,8 +180,9 @@ def _with_progress_condition(
     return conditions
 
 
-def set_created(deployment: Object, conditions: Sequence[Object], new: Object,
-                now_ns: int) -> list[Object]:  # fmt: skip
+def set_created(
+    deployment: Object, conditions: Sequence[Object], new: Object, now_ns: int
+) -> list[Object]:
     """Return the conditions after the new ReplicaSet was created."""
     if not has_deadline(deployment):
         return list(conditions)
@@ -189,8 +201,9 @@ def refused_status(deployment: Object, message: str, now_ns: int) -> Object:
     return {**status, "conditions": set_condition(status.get("conditions") or (), refused)}
 
 
-def set_found(deployment: Object, conditions: Sequence[Object], new: Object,
-              now_ns: int) -> list[Object]:  # fmt: skip
+def set_found(
+    deployment: Object, conditions: Sequence[Object], new: Object, now_ns: int
+) -> list[Object]:
     """Return the conditions after the new ReplicaSet was found, if none of them mentions it."""
     known = any(condition.get("type") == "Progressing" for condition in conditions)
     if known or not has_deadline(deployment):

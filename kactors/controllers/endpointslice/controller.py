@@ -238,9 +238,11 @@ class EndpointSliceController(SliceWriter):
                 state = "Disabled" if reason else "Enabled"
                 message = reason or "Topology Aware Hints has been enabled"
                 self.recorder.event(
-                    service, WARNING if reason else NORMAL, f"TopologyAwareHints{state}",
+                    service,
+                    WARNING if reason else NORMAL,
+                    f"TopologyAwareHints{state}",
                     f"{message}, addressType: {family}",
-                )  # fmt: skip
+                )
         return changes
 
 

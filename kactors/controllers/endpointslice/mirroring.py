@@ -54,10 +54,14 @@ def mirrored(endpoints: Object) -> dict[Group, list[Endpoint]]:
     wanted: dict[Group, list[Endpoint]] = {}
     for subset in endpoints.get("subsets") or ():
         ports = tuple(
-            (port.get("name") or "", port.get("protocol") or "TCP", port["port"],
-             port.get("appProtocol") or "")
+            (
+                port.get("name") or "",
+                port.get("protocol") or "TCP",
+                port["port"],
+                port.get("appProtocol") or "",
+            )
             for port in subset.get("ports") or ()
-        )  # fmt: skip
+        )
         ports = tuple(sorted(ports, key=str))  # in the order by which `plan` finds their slices
         for body in list(_endpoints_of_subset(subset))[:MAX_PER_SUBSET]:
             family = "IPv6" if ":" in body["addresses"][0] else "IPv4"

@@ -219,8 +219,11 @@ def _fill(
     while len(rest) >= most:
         new.append(rest[:most])
         rest = rest[most:]
-    fitting = [bodies for _, bodies, changed in remaining
-               if not changed and bodies and len(bodies) + len(rest) <= most]  # fmt: skip
+    fitting = [
+        bodies
+        for _, bodies, changed in remaining
+        if not changed and bodies and len(bodies) + len(rest) <= most
+    ]
     if rest and fitting:
         max(fitting, key=len).extend(rest)
     elif rest:
@@ -297,10 +300,14 @@ def _endpoint_port(key: PortKey) -> Object:
 
 def _family_and_ports(endpoint_slice: Object) -> Group:
     ports = [
-        (port.get("name") or "", port.get("protocol") or "TCP", port.get("port") or 0,
-         port.get("appProtocol") or "")
+        (
+            port.get("name") or "",
+            port.get("protocol") or "TCP",
+            port.get("port") or 0,
+            port.get("appProtocol") or "",
+        )
         for port in endpoint_slice.get("ports") or ()
-    ]  # fmt: skip
+    ]
     return endpoint_slice.get("addressType") or "IPv4", tuple(sorted(ports, key=str))
 
 

@@ -28,8 +28,9 @@ from kactors.controllers.service_endpoints import Endpoint
 from kactors.interpreter import classes
 
 _ANNOTATIONS: Final = (
-    "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode",
-)  # fmt: skip
+    "service.kubernetes.io/topology-aware-hints",
+    "service.kubernetes.io/topology-mode",
+)
 _ZONE: Final = "topology.kubernetes.io/zone"
 CONTROL_PLANE_LABELS: Final = (
     "node-role.kubernetes.io/control-plane",

@@ -65,8 +65,10 @@ class Node:
 
     def blocks(self, owner_uid: str) -> bool:
         """Return whether the object blocks the foreground deletion of an owner."""
-        return any(owner.get("uid") == owner_uid and owner.get("blockOwnerDeletion")
-                   for owner in self.owners)  # fmt: skip
+        return any(
+            owner.get("uid") == owner_uid and owner.get("blockOwnerDeletion")
+            for owner in self.owners
+        )
 
 
 def node_of(obj: Object) -> Node:

@@ -46,10 +46,16 @@ class Failures:
         """
         counted = {uid_of(pod) for pod in pods if uid_of(pod) in self.counted}
         count, last = self.count, self.last_ns
-        ended = [pod for pod in pods if uid_of(pod) not in counted and is_tracked(pod)
-                 and (is_terminal(pod) or is_failed(pod, job))]  # fmt: skip
-        for at, success in sorted((finished_at(pod), phase_of(pod) == "Succeeded")
-                                  for pod in ended):  # fmt: skip
+        ended = [
+            pod
+            for pod in pods
+            if uid_of(pod) not in counted
+            and is_tracked(pod)
+            and (is_terminal(pod) or is_failed(pod, job))
+        ]
+        for at, success in sorted(
+            (finished_at(pod), phase_of(pod) == "Succeeded") for pod in ended
+        ):
             count = 0 if success else count + 1
             last = at
         return Failures(count, last, frozenset(counted.union(map(uid_of, ended))))

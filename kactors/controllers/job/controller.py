@@ -237,8 +237,11 @@ class JobController(ObjectController):
         for kind, reason, message in step.notes:
             self.recorder.event(job, kind, reason, message)
         if is_finished(written) and not is_finished(job):
-            kind = next(condition for condition in step.status["conditions"]
-                        if condition["type"] in {"Complete", "Failed"})  # fmt: skip
+            kind = next(
+                condition
+                for condition in step.status["conditions"]
+                if condition["type"] in {"Complete", "Failed"}
+            )
             good = kind["type"] == "Complete"
             reason = "Completed" if good else kind["reason"]
             message = "Job completed" if good else kind["message"]

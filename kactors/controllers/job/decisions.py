@@ -155,9 +155,10 @@ class _Step:
         known = parse_indexes(field(self.job, "status", "failedIndexes", default=""))
         most = self.completions or 0
         failing = {
-            completion_index(pod) for pod in self.pods
+            completion_index(pod)
+            for pod in self.pods
             if is_tracked(pod) and is_index_failed(self.job, pod)
-        }  # fmt: skip
+        }
         failed = {index for index in known | failing if index is not None and index < most}
         self.failed_indexes = frozenset(failed)
         busy = {completion_index(pod) for pod in self.active}
@@ -317,8 +318,13 @@ class _Step:
                 create, indexes, pause = self._parts(missing)
             if pause > 0:
                 waits.append(pause)
-        return Plan({}, create=create, indexes=indexes, replaces=self.replaced,
-                    check_in=min(waits, default=None))  # fmt: skip
+        return Plan(
+            {},
+            create=create,
+            indexes=indexes,
+            replaces=self.replaced,
+            check_in=min(waits, default=None),
+        )
 
     def _wanted_active_pods(self) -> int:
         parallelism: int = self.spec.get("parallelism", 1)
@@ -397,8 +403,14 @@ class _Step:
 
     def _add_condition(self, kind: str, reason: str, message: str, status: str = "True") -> None:
         now = format_time(self.now_ns)
-        new_condition = {"type": kind, "status": status, "reason": reason, "message": message,
-                "lastProbeTime": now, "lastTransitionTime": now}  # fmt: skip
+        new_condition = {
+            "type": kind,
+            "status": status,
+            "reason": reason,
+            "message": message,
+            "lastProbeTime": now,
+            "lastTransitionTime": now,
+        }
         for index, condition in enumerate(self.conditions):
             if condition.get("type") == kind:
                 self.conditions[index] = new_condition
@@ -418,10 +430,13 @@ class _Step:
             "failed": counted.failed,
             "uncountedTerminatedPods": {
                 key: list(uids)
-                for key, uids in (("succeeded", counted.uncounted_succeeded),
-                                  ("failed", counted.uncounted_failed)) if uids
+                for key, uids in (
+                    ("succeeded", counted.uncounted_succeeded),
+                    ("failed", counted.uncounted_failed),
+                )
+                if uids
             },
-        }  # fmt: skip
+        }
         if self.indexed:
             status["completedIndexes"] = format_indexes(counted.completed)
         if self.failed_indexes is not None:

@@ -134,9 +134,10 @@ def account(
     indexed = field(job, "spec", "completionMode") == "Indexed"
     completions: int = field(job, "spec", "completions") or 0
     completed = {
-        index for index in parse_indexes(status.get("completedIndexes") or "")
+        index
+        for index in parse_indexes(status.get("completedIndexes") or "")
         if index < completions
-    }  # fmt: skip
+    }
     release: list[Object] = []
     waiting = 0
     for pod in pods:

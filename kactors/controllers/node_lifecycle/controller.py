@@ -299,9 +299,10 @@ class NodeLifecycleController(ObjectController):
             now = format_time(self.now_ns())
             conditions = [
                 {**condition, "status": "False", "lastTransitionTime": now}
-                if condition.get("type") == "Ready" else condition
+                if condition.get("type") == "Ready"
+                else condition
                 for condition in pod["status"]["conditions"]
-            ]  # fmt: skip
+            ]
             try:
                 await pods.update_status(replaced(pod, conditions, "status", "conditions"))
             except NotFound:

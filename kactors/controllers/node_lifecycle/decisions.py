@@ -249,9 +249,11 @@ def taints_of(node: Object) -> list[Object]:
 
 def with_no_schedule(node: Object, now_ns: int) -> list[Object] | None:
     """Return the taints with NoSchedule taints for the node's conditions; ``None`` if unchanged."""
-    wanted = [_KEYS[condition["type"], condition["status"]]
-              for condition in field(node, "status", "conditions", default=())
-              if (condition.get("type"), condition.get("status")) in _KEYS]  # fmt: skip
+    wanted = [
+        _KEYS[condition["type"], condition["status"]]
+        for condition in field(node, "status", "conditions", default=())
+        if (condition.get("type"), condition.get("status")) in _KEYS
+    ]
     if field(node, "spec", "unschedulable"):
         wanted.append(UNSCHEDULABLE)
     return _merge_taints(taints_of(node), NO_SCHEDULE, _MANAGED, wanted, now_ns)
@@ -264,8 +266,10 @@ def no_execute_key(ready: str) -> str | None:
 
 def sends_away(node: Object) -> bool:
     """Return whether the node has a NoExecute taint because it is not ready."""
-    return any(taint.get("effect") == NO_EXECUTE and taint.get("key") in _EVICTING
-               for taint in taints_of(node))  # fmt: skip
+    return any(
+        taint.get("effect") == NO_EXECUTE and taint.get("key") in _EVICTING
+        for taint in taints_of(node)
+    )
 
 
 def with_no_execute(node: Object, key: str | None, now_ns: int) -> list[Object] | None:
@@ -296,13 +300,18 @@ def _merge_taints(
     now_ns: int,
 ) -> list[Object] | None:
     remaining = [
-        taint for taint in taints
+        taint
+        for taint in taints
         if taint.get("effect") != effect
- or taint.get("key") not in managed or taint["key"] in wanted
-    ]  # fmt: skip
+        or taint.get("key") not in managed
+        or taint["key"] in wanted
+    ]
     present = {taint["key"] for taint in remaining if taint.get("effect") == effect}
-    added = [{"key": key, "effect": effect, "timeAdded": format_time(now_ns)}
-             for key in wanted if key not in present]  # fmt: skip
+    added = [
+        {"key": key, "effect": effect, "timeAdded": format_time(now_ns)}
+        for key in wanted
+        if key not in present
+    ]
     return None if len(remaining) == len(taints) and not added else [*remaining, *added]
 
 

@@ -304,8 +304,11 @@ class PersistentVolumeBinder(ObjectController):
         Source: ``unbindVolume``.
         """
         if BOUND_BY_CONTROLLER in annotations_of(volume):
-            annotations = {key: text for key, text in annotations_of(volume).items()
-                           if key != BOUND_BY_CONTROLLER}  # fmt: skip
+            annotations = {
+                key: text
+                for key, text in annotations_of(volume).items()
+                if key != BOUND_BY_CONTROLLER
+            }
             spec = {key: part for key, part in volume["spec"].items() if key != "claimRef"}
             free = replaced({**volume, "spec": spec}, annotations, "metadata", "annotations")
         else:

@@ -27,13 +27,17 @@ VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
 ATTRIBUTES_FINALIZER: Final = "kubernetes.io/vac-protection"
 BY_CLAIM: Final = "claim in use"
 _USED: Final[Object] = {
-    "type": "Unused", "status": "False", "reason": "PodUsingPVC",
+    "type": "Unused",
+    "status": "False",
+    "reason": "PodUsingPVC",
     "message": "A pod is currently referencing this PVC",
-}  # fmt: skip
+}
 _UNUSED: Final[Object] = {
-    "type": "Unused", "status": "True", "reason": "NoPodsUsingPVC",
+    "type": "Unused",
+    "status": "True",
+    "reason": "NoPodsUsingPVC",
     "message": "No pods are currently referencing this PVC",
-}  # fmt: skip
+}
 
 
 def claims_of_pod(pod: Object) -> Iterator[str]:
@@ -161,9 +165,11 @@ class VolumeProtectionController(_ProtectionController):
 
 def _classes_of(obj: Object) -> Iterator[str]:
     """Yield the present and the requested VolumeAttributesClass of a claim or volume."""
-    for path in (("spec", "volumeAttributesClassName"),
-                 ("status", "currentVolumeAttributesClassName"),
-                 ("status", "modifyVolumeStatus", "targetVolumeAttributesClassName")):  # fmt: skip
+    for path in (
+        ("spec", "volumeAttributesClassName"),
+        ("status", "currentVolumeAttributesClassName"),
+        ("status", "modifyVolumeStatus", "targetVolumeAttributesClassName"),
+    ):
         if name := field(obj, *path):
             yield name
 

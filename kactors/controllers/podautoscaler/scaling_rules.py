@@ -128,9 +128,14 @@ def limited(
 
 
 def limited_by_behavior(
-    behavior: Object, history: ScalingHistory, current: int, desired: int, least: int, most: int,
+    behavior: Object,
+    history: ScalingHistory,
+    current: int,
+    desired: int,
+    least: int,
+    most: int,
     now_ns: int,
-) -> Limited:  # fmt: skip
+) -> Limited:
     """Return the replicas for an autoscaler with ``spec.behavior``."""
     up, down = behavior.get("scaleUp") or {}, behavior.get("scaleDown") or {}
     wanted = _stabilized(up, down, history, current, desired, now_ns)
@@ -189,7 +194,7 @@ def _stabilized(
 
 def _limit(
     rules: Object, history: ScalingHistory, current: int, now_ns: int, *, growing: bool
-) -> int:  # fmt: skip
+) -> int:
     """Return the most extreme number of replicas that the policies of one direction permit.
 
     Source: ``calculateScaleUpLimitWithScalingRules``, ``calculateScaleDownLimitWithBehaviors``.

@@ -94,10 +94,14 @@ class ReplicaSetController(ObjectController):
         problem: ApiError | ClientError | None = None
         if satisfied and not is_being_deleted(replica_set):
             problem = await self._manage(key, replica_set, [facts.pod for facts in active])
-        failure = None if problem is None else ReplicaSetFailure(
-            "FailedCreate" if len(active) < replicas_of(replica_set) else "FailedDelete",
-            str(problem),
-        )  # fmt: skip
+        failure = (
+            None
+            if problem is None
+            else ReplicaSetFailure(
+                "FailedCreate" if len(active) < replicas_of(replica_set) else "FailedDelete",
+                str(problem),
+            )
+        )
         now_ns = self.now_ns()
         status = calculate_status(replica_set, active, terminating, failure, now_ns)
         if self.kind != "ReplicaSet":
@@ -117,8 +121,11 @@ class ReplicaSetController(ObjectController):
             known = self.known[key] = KnownPods(selector)
         namespace = namespace_of(replica_set)
         controlled = self.pods.controlled_by(uid_of(replica_set))
-        orphans = [pod for pod in self.pods.controlled_by("")
-                   if namespace_of(pod) == namespace and is_active(pod)]  # fmt: skip
+        orphans = [
+            pod
+            for pod in self.pods.controlled_by("")
+            if namespace_of(pod) == namespace and is_active(pod)
+        ]
         changed = known.unknown(controlled)
         news = [*filter(is_active, changed), *orphans]  # other pods are never released
         ending = [pod for pod in changed if not is_active(pod) and selector.matches(labels_of(pod))]
@@ -151,8 +158,12 @@ class ReplicaSetController(ObjectController):
         """
         owner = owner_of_controller(replica_set)
         sets = () if owner is None else self.sets.controlled_by(owner["uid"])
-        return [pod for replica_set in sets for pod in self.pods.controlled_by(uid_of(replica_set))
-                if is_active(pod)]  # fmt: skip
+        return [
+            pod
+            for replica_set in sets
+            for pod in self.pods.controlled_by(uid_of(replica_set))
+            if is_active(pod)
+        ]
 
 
 # ReplicationController controller: keeps the desired number of pods of each.

@@ -88,8 +88,15 @@ def plan(
 
 
 class _Step:
-    def __init__(self, stateful_set: Object, current: Object, update: Object,
-                 pods: Sequence[Object], now_ns: int, minor: int) -> None:  # fmt: skip
+    def __init__(
+        self,
+        stateful_set: Object,
+        current: Object,
+        update: Object,
+        pods: Sequence[Object],
+        now_ns: int,
+        minor: int,
+    ) -> None:
         self.set = stateful_set
         self.spec: Object = stateful_set["spec"]
         self.current, self.update = current, update
@@ -136,8 +143,11 @@ class _Step:
 
     def _shrink(self) -> bool:
         """Delete surplus pods, highest ordinal first; return whether to continue."""
-        condemned = [self.by_ordinal[ordinal] for ordinal in sorted(self.by_ordinal, reverse=True)
-                     if not self.start <= ordinal < self.end]  # fmt: skip
+        condemned = [
+            self.by_ordinal[ordinal]
+            for ordinal in sorted(self.by_ordinal, reverse=True)
+            if not self.start <= ordinal < self.end
+        ]
         self.surplus = condemned
         unwell = [pod for pod in condemned if not self._is_healthy(pod)]
         first_unwell = unwell[-1] if unwell else None
@@ -167,8 +177,11 @@ class _Step:
         replicas = [self.by_ordinal.get(ordinal) for ordinal in range(self.start, self.end)]
         left = max(1, scaled_value(most or 1, len(replicas), round_up=False))
         left -= sum(replica is None or not self._is_healthy(replica) for replica in replicas)
-        old = [pod for pod in highest_first if pod is not None and not self._is_new(pod)
-               and not is_being_deleted(pod)]  # fmt: skip
+        old = [
+            pod
+            for pod in highest_first
+            if pod is not None and not self._is_new(pod) and not is_being_deleted(pod)
+        ]
         if not self.in_order:
             self._plan_replacement(pod for pod in old if not self._is_healthy(pod))
         self._plan_replacement([pod for pod in old if self._is_healthy(pod)][: max(0, left)])

@@ -137,9 +137,14 @@ class Resolver:
         for _ in range(conf.attempts):
             try:
                 connection = await self._network.connect(
-                    conf.server, DNS_PORT, protocol="UDP", source_ip=self._source_ip,
-                    seconds=conf.timeout, attempt=attempt, tracked=tracked,
-                )  # fmt: skip
+                    conf.server,
+                    DNS_PORT,
+                    protocol="UDP",
+                    source_ip=self._source_ip,
+                    seconds=conf.timeout,
+                    attempt=attempt,
+                    tracked=tracked,
+                )
                 server = connection.end.program
                 if server is None:
                     raise LookupFailed(f"{connection.ip} answers, but is no DNS server")

@@ -140,8 +140,11 @@ def _shortages(
     mappings = field(pod, "status", "extendedResourceClaimStatus", "requestMappings", default=())
     claimed = {mapping.get("resourceName") for mapping in mappings}
     further = [name for name in requests if name not in _FIRST and name not in claimed]
-    asked = {name: requests.get(name, 0) for name in (*_FIRST, *sorted(further))
-             if is_native(name) or name in allocatable}  # fmt: skip
+    asked = {
+        name: requests.get(name, 0)
+        for name in (*_FIRST, *sorted(further))
+        if is_native(name) or name in allocatable
+    }
     asked["pods"] = 1
     used: dict[str, int] = {"pods": len(others)}
     for other in others:

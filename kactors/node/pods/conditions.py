@@ -17,9 +17,13 @@ SCHEDULED: Final = "PodScheduled"
 ALL_RESTARTING = "AllContainersRestarting"
 
 OWN_CONDITIONS = (
-    "PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", SCHEDULED,
+    "PodReadyToStartContainers",
+    "Initialized",
+    "Ready",
+    "ContainersReady",
+    SCHEDULED,
     ALL_RESTARTING,
-)  # fmt: skip
+)
 """The types of conditions that the kubelet owns."""
 
 _REASONS: Final = {"Succeeded": "PodCompleted", "Failed": "PodFailed"}
@@ -79,9 +83,11 @@ def _incomplete(pod: Object, status: Object, old: Object) -> Object:
     if (
         status["phase"] == "Succeeded"
         or before.get("status") == "True"
-        or any("waiting" not in container["state"] or container["lastState"]
-               for container in status["containerStatuses"])
-    ):  # fmt: skip
+        or any(
+            "waiting" not in container["state"] or container["lastState"]
+            for container in status["containerStatuses"]
+        )
+    ):
         return {}
     specs, init = pod["spec"].get("initContainers") or (), status.get("initContainerStatuses") or ()
     lacking = [

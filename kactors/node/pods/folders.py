@@ -280,8 +280,10 @@ def file_modes(volume: Object, user: int | None, group: int | None) -> FileModes
         user: the user ID that all containers of the pod have in common, if any.
         group: the ``fsGroup`` of the pod, if it has one.
     """
-    kind = next((kind for kind in ("projected", "configMap", "secret", "downwardAPI")
-                 if kind in volume), None)  # fmt: skip
+    kind = next(
+        (kind for kind in ("projected", "configMap", "secret", "downwardAPI") if kind in volume),
+        None,
+    )
     if kind is None:
         return None
     source = volume[kind]

@@ -141,7 +141,8 @@ def mount_statuses(container: Object, *, supported: bool) -> list[Object]:
             with suppress(ContainerNotStarted):
                 recursive = recursive_read_only(mount, supported=supported)
             status |= {
-                "readOnly": True, "recursiveReadOnly": "Enabled" if recursive else "Disabled",
-            }  # fmt: skip
+                "readOnly": True,
+                "recursiveReadOnly": "Enabled" if recursive else "Disabled",
+            }
         statuses.append(status)
     return statuses

@@ -200,12 +200,17 @@ def memory_in_use(pod: Object, before: Allocation, usage: Mapping[str, int]) -> 
     Source: ``validateMemoryResizeAction``.
     """
     problems = []
-    restarting = [container["name"] for container in all_containers(pod)
-                  if needs_restart(container, before.get(container["name"]) or {})]  # fmt: skip
+    restarting = [
+        container["name"]
+        for container in all_containers(pod)
+        if needs_restart(container, before.get(container["name"]) or {})
+    ]
     used = {POD: sum(usage.values()), **usage}
     for name, wanted in resources_of(pod).items():
-        limits = [(resources.get("limits") or {}).get("memory")
-                  for resources in (wanted, before.get(name) or {})]  # fmt: skip
+        limits = [
+            (resources.get("limits") or {}).get("memory")
+            for resources in (wanted, before.get(name) or {})
+        ]
         if limits[0] is None or name not in used or name in restarting:
             continue
         limit = amount_of("memory", limits[0])

@@ -268,12 +268,14 @@ class ServiceTable:
 
         Source: kubernetes pkg/proxy/endpointschangetracker.go (LocalReadyEndpoints).
         """
-        return len({
-            endpoint.ip
-            for rule in self.rules_of(service)
-            for endpoint in endpoints_of(rule.slices, rule.port.name, rule.port.protocol)
-            if endpoint.ready and endpoint.node == rule.node
-        })  # fmt: skip
+        return len(
+            {
+                endpoint.ip
+                for rule in self.rules_of(service)
+                for endpoint in endpoints_of(rule.slices, rule.port.name, rule.port.protocol)
+                if endpoint.ready and endpoint.node == rule.node
+            }
+        )
 
     def replace(self, service: str, rules: Sequence[ServiceRule]) -> None:
         """Replace the rules of a Service; an empty list removes it."""

@@ -41,8 +41,12 @@ def service_variables(
             full = f"{prefix}_PORT_{entry.port}_{entry.protocol}"
             if index == 0:
                 variables[f"{prefix}_PORT"] = f"{kind}://{endpoint}"
-            variables |= {full: f"{kind}://{endpoint}", f"{full}_PROTO": kind,
-                     f"{full}_PORT": port, f"{full}_ADDR": host}  # fmt: skip
+            variables |= {
+                full: f"{kind}://{endpoint}",
+                f"{full}_PROTO": kind,
+                f"{full}_PORT": port,
+                f"{full}_ADDR": host,
+            }
     return variables
 
 

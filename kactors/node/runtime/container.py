@@ -16,7 +16,7 @@ from kactors.node.runtime.cri import (
     ProbeKind,
     Stoppable,
     VolumeDir,
-)  # fmt: skip
+)
 from kactors.runtime import Clock, Random, sleep
 from kactors.runtime.clock import NANOSECONDS
 

@@ -27,16 +27,24 @@ _HEALTH: Final = "/grpc.health.v1.Health/Check"
 _SERVING: Final = b"\x08\x01"
 _STATUSES: Final = {b"\x08\x02": "NOT_SERVING", b"\x08\x03": "SERVICE_UNKNOWN"}
 _DEFAULT_HEADERS: Final = (
-    (b"user-agent", b"kube-probe/1.%d" % MINOR), (b"accept", b"*/*"), (b"connection", b"close"),
-)  # fmt: skip
+    (b"user-agent", b"kube-probe/1.%d" % MINOR),
+    (b"accept", b"*/*"),
+    (b"connection", b"close"),
+)
 #: Characters of a probe's path that are sent as they are.
 _IN_TARGETS: Final = "/?&=%:@!$'()*+,;[]"
 
 
 async def probe_port(
-    network: StreamNetwork, ip: str, ports: tuple[Object, ...], probe: Object, seconds: float,
-    *, body_max: float = 10 * 1024, answered: Event | None = None,
-) -> str:  # fmt: skip
+    network: StreamNetwork,
+    ip: str,
+    ports: tuple[Object, ...],
+    probe: Object,
+    seconds: float,
+    *,
+    body_max: float = 10 * 1024,
+    answered: Event | None = None,
+) -> str:
     """Execute a probe; return its error, or an empty text if it succeeds.
 
     Args:

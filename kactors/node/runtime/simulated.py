@@ -543,8 +543,9 @@ class SimulatedRuntime:
 
     def _add_peak_usage(self, memory_bytes: int, disk_bytes: int) -> None:
         self.used_at_most = (
-            self.used_at_most[0] + memory_bytes, self.used_at_most[1] + disk_bytes,
-        )  # fmt: skip
+            self.used_at_most[0] + memory_bytes,
+            self.used_at_most[1] + disk_bytes,
+        )
 
     def _now_ns(self) -> int:
         return self._clock.monotonic_ns()

@@ -27,9 +27,16 @@ _NUMBER_SETTING: Final = re.compile(
 )
 #: The workloads that show more bugs come first.
 _ORDER: Final = (
-    "larger", "changed", "off-and-on", "down-and-up", "down-up-and-down", "down-to-zero",
-    "up-and-down", "on-off-and-on", "mirrored",
-)  # fmt: skip
+    "larger",
+    "changed",
+    "off-and-on",
+    "down-and-up",
+    "down-up-and-down",
+    "down-to-zero",
+    "up-and-down",
+    "on-off-and-on",
+    "mirrored",
+)
 #: The workloads with one name that come before those with the next name.
 _EQUAL_FIRST: Final = 2
 #: Parts of pods and claims that a resource passes on; their fields are not the operator's own.

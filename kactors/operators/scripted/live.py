@@ -41,8 +41,14 @@ _STOP_S: Final = 20.0
 _LOOK_S: Final = 0.1
 _PAUSE_MAX_S: Final = 1.0
 _WATCHED: Final = (
-    "deployments", "statefulsets", "daemonsets", "jobs", "services", "configmaps", "secrets",
-)  # fmt: skip
+    "deployments",
+    "statefulsets",
+    "daemonsets",
+    "jobs",
+    "services",
+    "configmaps",
+    "secrets",
+)
 
 
 @attrs.define(eq=False)
@@ -230,9 +236,21 @@ def live_cluster(options: Options, folder: Path) -> Generator[LiveCluster]:
         )
     with tempfile.TemporaryDirectory(prefix="kactors-test-") as name, ExitStack() as cleanup:
         data, log = Path(name, "data"), Path(name, "log")
-        command = [sys.executable, "-m", "kactors.cli.main", "up", "--json", "--data", str(data),
-                   "--masters", str(topology.masters), "--nodes", str(topology.nodes),
-                   "--kubernetes", topology.kubernetes]  # fmt: skip
+        command = [
+            sys.executable,
+            "-m",
+            "kactors.cli.main",
+            "up",
+            "--json",
+            "--data",
+            str(data),
+            "--masters",
+            str(topology.masters),
+            "--nodes",
+            str(topology.nodes),
+            "--kubernetes",
+            topology.kubernetes,
+        ]
         with uninterrupted(), log.open("wb") as file:
             process = subprocess.Popen(  # noqa: S603 - our own command
                 command, stdout=file, stderr=subprocess.STDOUT, start_new_session=True

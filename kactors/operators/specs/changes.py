@@ -54,10 +54,17 @@ _FIXED: Final = re.compile(
     r"|deprecated|no longer|not (yet )?(used|supported|implemented)|unused|ignored"
 )
 #: Fields that only Kubernetes' large types have; their details are not the operator's concern.
-_FOREIGN: Final = frozenset((
-    "awsElasticBlockStore", "configMapKeyRef", "matchExpressions", "mountPropagation", "postStart",
-    "preferredDuringSchedulingIgnoredDuringExecution", "seLinuxOptions",
-))  # fmt: skip
+_FOREIGN: Final = frozenset(
+    (
+        "awsElasticBlockStore",
+        "configMapKeyRef",
+        "matchExpressions",
+        "mountPropagation",
+        "postStart",
+        "preferredDuringSchedulingIgnoredDuringExecution",
+        "seLinuxOptions",
+    )
+)
 _NOT_SET_BY_USERS: Final = ("apiVersion", "kind", "status", "dataSource", "dataSourceRef")
 
 

@@ -21,9 +21,16 @@ from kactors.operators.specs.changes import Edit, SpecChange
 from kactors.operators.specs.runs import Reaction
 
 Rule = Literal[
-    "crashes", "busy loop", "stays", "not applied", "no effect", "no recovery", "not recreated",
-    "never up", "violation",
-]  # fmt: skip
+    "crashes",
+    "busy loop",
+    "stays",
+    "not applied",
+    "no effect",
+    "no recovery",
+    "not recreated",
+    "never up",
+    "violation",
+]
 
 #: Objects that go on doing something if they are left behind. Secrets, ConfigMaps and PVCs are
 #: often kept on purpose.
@@ -138,12 +145,14 @@ def left_over(change: SpecChange, forward: Reaction, back: Reaction, *, asked: b
 def vanished(forward: Reaction, back: Reaction) -> list[str]:
     """Return the fields that are gone after a change was taken back, perhaps on purpose."""
     kept = {fact[:2] for fact in back.added}
-    return sorted({
-        f"{fact.path.removeprefix('spec.template.spec.').removesuffix('.value')} of {fact.title}"
-        for fact in forward.removed & back.removed
-        if fact.kind in ACTIVE_KINDS and _MAY_REMEMBER.search(fact.path)
-        if fact[:2] not in kept and not fact.path.endswith("].name")
-    })  # fmt: skip
+    fields = set()
+    for fact in forward.removed & back.removed:
+        if fact[:2] in kept or fact.path.endswith("].name"):
+            continue
+        if fact.kind in ACTIVE_KINDS and _MAY_REMEMBER.search(fact.path):
+            path = fact.path.removeprefix("spec.template.spec.").removesuffix(".value")
+            fields.add(f"{path} of {fact.title}")
+    return sorted(fields)
 
 
 def not_applied(

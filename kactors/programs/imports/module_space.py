@@ -412,9 +412,12 @@ def _exchange_loggers(own: Any) -> Any:
     before = {}
     for logger in (root, *root.manager.loggerDict.values()):
         if isinstance(logger, logging.Logger) and (
-            logger.handlers or logger.filters or logger.level or logger.disabled
+            logger.handlers
+            or logger.filters
+            or logger.level
+            or logger.disabled
             or not logger.propagate
-        ):  # fmt: skip
+        ):
             before[logger] = vars(logger).copy()
             logger.handlers, logger.filters = [], []
             logger.level, logger.disabled, logger.propagate = logging.NOTSET, False, True

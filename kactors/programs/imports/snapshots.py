@@ -42,9 +42,16 @@ _IMMUTABLE: Final = frozenset(
     {tuple, frozenset, property, types.UnionType, types.GenericAlias, types.MethodType}
 )
 _OF_FUNCTIONS: Final = (
-    "__code__", "__defaults__", "__kwdefaults__", "__annotations__", "__doc__", "__name__",
-    "__qualname__", "__module__", "__dict__",
-)  # fmt: skip
+    "__code__",
+    "__defaults__",
+    "__kwdefaults__",
+    "__annotations__",
+    "__doc__",
+    "__name__",
+    "__qualname__",
+    "__module__",
+    "__dict__",
+)
 #: A bounded cache refers to the key, the result and the type of each of its entries.
 _OF_CACHE_ENTRY: Final = 3
 _POINTER: Final = ctypes.sizeof(ctypes.c_void_p)

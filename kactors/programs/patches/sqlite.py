@@ -18,9 +18,15 @@ from kactors.programs.patches.in_place import copy_of
 from kactors.programs.patches.replacing import for_all_code, replace
 
 _PARAMETERS: Final = (
-    "database", "timeout", "detect_types", "isolation_level", "check_same_thread", "factory",
-    "cached_statements", "uri",
-)  # fmt: skip
+    "database",
+    "timeout",
+    "detect_types",
+    "isolation_level",
+    "check_same_thread",
+    "factory",
+    "cached_statements",
+    "uri",
+)
 _PAUSE_MAX: Final = 0.1
 _START: Final = r"(?is)(?:\s|--.*?\n|/\*.*?\*/)*+"
 _OF_ROWS: Final = "insert|update|delete|replace"

@@ -32,9 +32,12 @@ _NEVER_ENDS: Final = (Cause.BUDGET_BLOCKS, Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_
 _OF_PROGRAMS: Final = (Cause.NO_READINESS, Cause.STOPS_TOO_EARLY, Cause.UNKNOWN)
 #: The causes that an author may intend or cannot avoid, whatever the number of replicas.
 CHOICES: Final = (
-    Cause.TOO_FEW_REPLICAS, Cause.NO_RECOVERY, Cause.PINNED, Cause.DEPENDENCY,
+    Cause.TOO_FEW_REPLICAS,
+    Cause.NO_RECOVERY,
+    Cause.PINNED,
+    Cause.DEPENDENCY,
     Cause.LOST_NODE_CALLED,
-)  # fmt: skip
+)
 
 
 def causes_of(

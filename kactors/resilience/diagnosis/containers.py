@@ -43,9 +43,14 @@ def wrong_containers(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
         ]
     for severity, text, _ in sorted(reasons, key=lambda reason: reason[0].rank)[:1]:
         yield Diagnosis(
-            severity, Cause.CONTAINER_CONFIG, text, workload.manifest, workload=label,
-            effect=_EFFECTS[severity], detail=as_field(detail for _, _, detail in reasons),
-        )  # fmt: skip
+            severity,
+            Cause.CONTAINER_CONFIG,
+            text,
+            workload.manifest,
+            workload=label,
+            effect=_EFFECTS[severity],
+            detail=as_field(detail for _, _, detail in reasons),
+        )
 
 
 def _refusals(workload: Workload, container: Object) -> _Reasons:

@@ -138,9 +138,16 @@ def _failed(trial: Trial, event: str, failure: Failure) -> Iterator[Diagnosis]:
     label = next((w.label for w in release.workloads if w.manifest is subject), "")
     needs = as_field((*map(name_of, missing), *(key for key, _ in failure.missing_keys)))
     yield Diagnosis(
-        severity, cause, title, subject,
-        workload=label, event=event, effect=effect, fix=fix, detail=needs or failure.reason,
-    )  # fmt: skip
+        severity,
+        cause,
+        title,
+        subject,
+        workload=label,
+        event=event,
+        effect=effect,
+        fix=fix,
+        detail=needs or failure.reason,
+    )
 
 
 def _earlier(missing: list[Object], user: Object) -> Fix:
@@ -201,11 +208,15 @@ def _needed_hooks(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
         ]
     for subject, reason in reasons[:1]:
         yield Diagnosis(
-            Severity.BROKEN, Cause.HOOK_ORDER, f"{label} {reason}", subject, workload=label,
+            Severity.BROKEN,
+            Cause.HOOK_ORDER,
+            f"{label} {reason}",
+            subject,
+            workload=label,
             effect=f"{_endless(trial.installation.lifecycle.deployer)}, as that "
             f"{'hook' if phases_of(subject) else 'Job'} runs only when all pods are ready",
             detail=name_of(subject),
-        )  # fmt: skip
+        )
     gone = [obj for obj in objects if not stays(obj)]
     # A pod that has started in time lacks the object when it is replaced.
     events = [
@@ -216,9 +227,14 @@ def _needed_hooks(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
         keys = (HOOK, SYNC_HOOK) if is_synced(workload.manifest) else (HOOK,)
         changes = tuple(annotated(obj, dict.fromkeys(keys)) for obj in gone)
         yield Diagnosis(
-            Severity.BROKEN, Cause.HOOK_ORDER, title, gone[0], workload=label, event=event,
+            Severity.BROKEN,
+            Cause.HOOK_ORDER,
+            title,
+            gone[0],
+            workload=label,
+            event=event,
             fix=Fix("make it an ordinary object", changes),
-        )  # fmt: skip
+        )
 
 
 def _late_products(
@@ -263,10 +279,15 @@ def _late_products(
                 title = f"{hook_name(obj, phase) if phase else name} {title} after it"
                 effect = f"{command_of(deployer, action)} fails" if phase else _endless(deployer)
             yield Diagnosis(
-                Severity.BROKEN, Cause.HOOK_ORDER, title, obj, event=event,
+                Severity.BROKEN,
+                Cause.HOOK_ORDER,
+                title,
+                obj,
+                event=event,
                 workload=user.label if user in release.workloads else "",
-                effect=effect, detail=name_of(need),
-            )  # fmt: skip
+                effect=effect,
+                detail=name_of(need),
+            )
 
 
 def _makers_of(owner: Object, release: Release) -> Iterator[Object]:
@@ -294,13 +315,14 @@ def _late_services(release: Release, deployer: Deployer) -> Iterator[Diagnosis]:
         named = [store for store in named if is_later(store, job.manifest)]
         if named and job.kind != "CronJob":
             yield Diagnosis(
-                Severity.ADVICE, Cause.HOOK_ORDER,
+                Severity.ADVICE,
+                Cause.HOOK_ORDER,
                 f"{hook_name(job.manifest, 'pre-install')} names {_names(named[:1])}, which "
                 f"{deployer} installs only after it",
                 job.manifest,
                 effect=f"{command_of(deployer, 'install')} fails if the hook connects to it",
                 detail=name_of(named[0]),
-            )  # fmt: skip
+            )
 
 
 def _never_ready(
@@ -313,17 +335,21 @@ def _never_ready(
         if job.kind == "Pod" and not phases_of(job.manifest) and is_helm:
             change = annotated(job.manifest, {HOOK: "post-install,post-upgrade"})
             yield Diagnosis(
-                severity_with_helm(3), Cause.NEVER_READY,
+                severity_with_helm(3),
+                Cause.NEVER_READY,
                 f"Pod {job.label} runs to completion and is no hook, so it does not stay ready",
-                job.manifest, effect=f"{_endless(deployer)} with Helm 3",
+                job.manifest,
+                effect=f"{_endless(deployer)} with Helm 3",
                 fix=Fix("make it a hook", (change,)),
-            )  # fmt: skip
+            )
     users = [
         obj
         for obj in release.objects
-        if template_of(obj) and obj["kind"] != "CronJob" and obj["spec"].get("replicas") != 0
+        if template_of(obj)
+        and obj["kind"] != "CronJob"
+        and obj["spec"].get("replicas") != 0
         and (is_sync or not phases_of(obj) or "pre-install" in phases_of(obj))
-    ]  # fmt: skip
+    ]
     needs = [(obj, set(map(identity_of, needs_of(obj)))) for obj in users]
     owners = [product.owner for product in release.custom.products if product.kind in {"Pod", ANY}]
     # A route or a monitor often has the name of the application, as its claim does.
@@ -358,7 +384,9 @@ def _never_ready(
             condition = "" if known else " if its StorageClass waits for the first consumer"
             scope = f"up to {wave_name(claim)}" if is_sync else "of the installation"
             yield Diagnosis(
-                Severity.BROKEN if known else Severity.ADVICE, Cause.NEVER_READY,
+                Severity.BROKEN if known else Severity.ADVICE,
+                Cause.NEVER_READY,
                 f"no pod {scope} uses {_names([claim])}, so it is not bound",
-                claim, effect=_endless(deployer) + condition,
-            )  # fmt: skip
+                claim,
+                effect=_endless(deployer) + condition,
+            )

@@ -203,11 +203,13 @@ class Baseline:
             if service := present.get(identity):
                 reason = release.why_not_called(service) or "that port serves no clients"
             yield Diagnosis(
-                Severity.OUTAGE, Cause.SERVICE_GONE,
+                Severity.OUTAGE,
+                Cause.SERVICE_GONE,
                 f"the baseline called Service {name} at the port {number}, but now {reason}",
                 service or {"kind": kind, "metadata": {"name": name, "namespace": namespace}},
-                effect="its clients may have lost it, and no event tests it", detail=str(number),
-            )  # fmt: skip
+                effect="its clients may have lost it, and no event tests it",
+                detail=str(number),
+            )
 
     def knows(self, key: tuple[str, str, str], severity: Severity, further: int = 0) -> bool:
         """Return whether it has a finding, with at least this severity and as many mistakes."""

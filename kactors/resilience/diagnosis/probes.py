@@ -125,14 +125,17 @@ def _unknown_ports(trial: Trial, probes: list[_Probe]) -> Iterator[Diagnosis]:
     is_sure = is_name and is_down and first.kind != "livenessProbe"
     effect = "the probe is never run" if is_name else "it fails unless the program listens there"
     yield Diagnosis(
-        Severity.BROKEN if is_sure else Severity.ADVICE, Cause.PROBE_PORT,
+        Severity.BROKEN if is_sure else Severity.ADVICE,
+        Cause.PROBE_PORT,
         f"{first.name} names the port {first.spec.get('port', first.number)}, which its container "
         f"{container['name']} does not declare",
-        workload.manifest, workload=workload.label, fix=fix,
+        workload.manifest,
+        workload=workload.label,
+        fix=fix,
         effect="no pod ever becomes ready" if is_sure else effect,
         remedy="" if is_name else "declare that port if the program listens there, or correct it",
         detail=f"{container['name']}/{as_field(probe.kind for probe in probes)}",
-    )  # fmt: skip
+    )
 
 
 def _wrong_schemes(probes: list[_Probe]) -> Iterator[Diagnosis]:
@@ -152,11 +155,13 @@ def _wrong_schemes(probes: list[_Probe]) -> Iterator[Diagnosis]:
             return
         same = [other for other in plain if other.number == probe.number]
         yield _advice(
-            Cause.PROBE_SCHEME, probe.workload, probe.container["name"],
+            Cause.PROBE_SCHEME,
+            probe.workload,
+            probe.container["name"],
             f"{probe.name} speaks HTTP to the port {probe.spec['port']}, although {sign}",
             "no pod becomes healthy if the port expects TLS",
             _fix("probe with the scheme HTTPS", same, {"scheme": "HTTPS"}),
-        )  # fmt: skip
+        )
 
 
 def _wrong_hosts(
@@ -209,12 +214,14 @@ def _impatient_liveness(workload: Workload, container: Object) -> Iterator[Diagn
         patch = patch_of(workload.manifest, workload.nested({"containers": [change]}))
         is_sidecar = container not in workload.spec["containers"]
         yield _advice(
-            Cause.KILLED_AT_START, workload, container["name"],
+            Cause.KILLED_AT_START,
+            workload,
+            container["name"],
             f"the livenessProbe of {workload.label} kills it after {allowed_s:g} s, but its "
             f"readinessProbe expects a start of {expected_s} s",
             "a start that takes so long never ends",
             None if is_sidecar else Fix("delay the liveness probe as much", (patch,)),
-        )  # fmt: skip
+        )
 
 
 def _shared_ports(workload: Workload) -> Iterator[Diagnosis]:

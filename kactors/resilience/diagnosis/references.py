@@ -128,11 +128,14 @@ def _missing_objects(release: Release, owner: Workload) -> Iterator[Diagnosis]:
         kind, name, keys = need["kind"], name_of(need), list(need.get("data", ()))
         if not has_valid_name(need):
             yield Diagnosis(
-                Severity.BROKEN, Cause.MISSING_OBJECT,
+                Severity.BROKEN,
+                Cause.MISSING_OBJECT,
                 f"{owner.label} needs {title_of(need)}, but no object can have that name",
-                owner.manifest, workload=_label_of(release, owner), effect="no pod starts",
+                owner.manifest,
+                workload=_label_of(release, owner),
+                effect="no pod starts",
                 detail=f"{kind}/{name}",
-            )  # fmt: skip
+            )
         if name not in map(name_of, filter(is_stand_in, release.of_kind(kind, owner.namespace))):
             continue
         guesses = release.custom.named(ANY, owner.namespace, name)
@@ -173,9 +176,13 @@ def _missing_objects(release: Release, owner: Workload) -> Iterator[Diagnosis]:
         is_guessed = _is_guessed(release, owner.namespace, name, has_twin=bool(keys))
         yield Diagnosis(
             Severity.BROKEN if is_sure and not is_guessed else Severity.ADVICE,
-            Cause.MISSING_OBJECT, title, owner.manifest, workload=_label_of(release, owner),
-            effect="no pod starts until somebody creates it", detail=f"{kind}/{name}",
-        )  # fmt: skip
+            Cause.MISSING_OBJECT,
+            title,
+            owner.manifest,
+            workload=_label_of(release, owner),
+            effect="no pod starts until somebody creates it",
+            detail=f"{kind}/{name}",
+        )
 
 
 def _misnamed_product(
@@ -269,11 +276,13 @@ def _missing_permissions(release: Release, owner: Workload) -> Iterator[Diagnosi
                     why += "/".join(account)
         if why:
             yield Diagnosis(
-                Severity.ADVICE, Cause.PERMISSIONS,
+                Severity.ADVICE,
+                Cause.PERMISSIONS,
                 f"the {binding['kind']} {name_of(binding)} {why}",
-                binding, workload=_label_of(release, owner),
+                binding,
+                workload=_label_of(release, owner),
                 effect="the API server refuses the requests that it should permit",
-            )  # fmt: skip
+            )
 
 
 def _wrong_governing_service(release: Release, workload: Workload) -> Iterator[Diagnosis]:
@@ -288,10 +297,12 @@ def _wrong_governing_service(release: Release, workload: Workload) -> Iterator[D
         change = patch_of(workload.manifest, {"spec": {"serviceName": headless[0]}})
         caveat = "The field is immutable, so an installed StatefulSet has to be replaced."
         yield Diagnosis(
-            Severity.ADVICE, Cause.SERVICE_NAME,
+            Severity.ADVICE,
+            Cause.SERVICE_NAME,
             f"the serviceName of {workload.label} is {given or 'empty'}, but its headless Service "
             f"is {headless[0]}",
-            workload.manifest, workload=workload.label,
+            workload.manifest,
+            workload=workload.label,
             effect="the DNS names of its pods do not resolve",
             fix=Fix(f"use the serviceName {headless[0]}", (change,), caveat),
-        )  # fmt: skip
+        )

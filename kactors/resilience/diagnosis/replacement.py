@@ -41,12 +41,16 @@ def _unknown_volume(installation: Installation, workload: Workload) -> Iterator[
     names = [name for name in map(name_of, claims) if name in used and workload.replicas == 1]
     for name in names[:1]:
         yield Diagnosis(
-            Severity.ADVICE, Cause.DISK_IN_ROLLOUT,
+            Severity.ADVICE,
+            Cause.DISK_IN_ROLLOUT,
             f"a new pod of {workload.label} cannot get the volume {name} while the old one has it, "
             "if that PVC, which the release lacks, is ReadWriteOnce",
-            workload.manifest, workload=workload.label, event="rollout",
-            effect="a rollout to another node then never ends", detail=name,
-        )  # fmt: skip
+            workload.manifest,
+            workload=workload.label,
+            event="rollout",
+            effect="a rollout to another node then never ends",
+            detail=name,
+        )
 
 
 def _host_ports(workload: Workload) -> list[tuple[int, str]]:
@@ -64,12 +68,15 @@ def _spare_node(workload: Workload) -> Iterator[Diagnosis]:
     )
     if is_alone or _host_ports(workload):
         yield Diagnosis(
-            Severity.ADVICE, Cause.NO_ROOM_FOR_SURGE,
+            Severity.ADVICE,
+            Cause.NO_ROOM_FOR_SURGE,
             f"a rollout of {workload.label} needs {workload.replicas + 1} nodes, because of its "
             f"{'anti-affinity' if is_alone else 'host port'}",
-            workload.manifest, workload=workload.label, event="rollout",
+            workload.manifest,
+            workload=workload.label,
+            event="rollout",
             effect="with fewer nodes it never ends",
-        )  # fmt: skip
+        )
 
 
 def _taken_host_ports(release: Release, workload: Workload) -> Iterator[Diagnosis]:
@@ -80,10 +87,13 @@ def _taken_host_ports(release: Release, workload: Workload) -> Iterator[Diagnosi
             keys = ("nodeSelector", "affinity")
             is_sure = all(workload.spec.get(key) == other.spec.get(key) for key in keys)
             yield Diagnosis(
-                Severity.BROKEN if is_sure else Severity.ADVICE, Cause.PORT_CONFLICT,
+                Severity.BROKEN if is_sure else Severity.ADVICE,
+                Cause.PORT_CONFLICT,
                 f"{workload.label} and {other.label} need the port {shared[0][0]} of their nodes",
-                workload.manifest, workload=workload.label, detail=other.label,
-            )  # fmt: skip
+                workload.manifest,
+                workload=workload.label,
+                detail=other.label,
+            )
 
 
 def _wrong_affinities(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
@@ -103,10 +113,14 @@ def _wrong_affinities(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
                 titles.setdefault(kind, title)
     for title in [*titles.values()][:1]:
         yield Diagnosis(
-            Severity.ADVICE, Cause.AFFINITY, title, workload.manifest, workload=label,
+            Severity.ADVICE,
+            Cause.AFFINITY,
+            title,
+            workload.manifest,
+            workload=label,
             effect="its pods stay pending unless the cluster has a node that suits them",
             detail=as_field(titles),
-        )  # fmt: skip
+        )
 
 
 def _short_grace_period(workload: Workload) -> Iterator[Diagnosis]:
@@ -114,9 +128,12 @@ def _short_grace_period(workload: Workload) -> Iterator[Diagnosis]:
     if 0 < grace_s <= (hook_s := max(map(hook_seconds, workload.containers))):
         longer = workload.nested({"terminationGracePeriodSeconds": hook_s + 30})
         yield Diagnosis(
-            Severity.ADVICE, Cause.GRACE_PERIOD,
+            Severity.ADVICE,
+            Cause.GRACE_PERIOD,
             f"the preStop hook of {workload.label} takes all of its grace period of {grace_s} s",
-            workload.manifest, workload=workload.label, event="rollout",
+            workload.manifest,
+            workload=workload.label,
+            event="rollout",
             effect="it is killed before it can finish its calls",
             fix=Fix("lengthen the grace period", (patch_of(workload.manifest, longer),)),
-        )  # fmt: skip
+        )

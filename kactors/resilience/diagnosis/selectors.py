@@ -88,12 +88,14 @@ class _Candidate:
         """Whether each wrong label differs from one of its labels in a few letters."""
         return all(
             any(
-                _likeness(key, own_key) > 0.8 if value == own else
-                key == own_key and (_likeness(value, own) > 0.8 or sorted(value) == sorted(own))
+                _likeness(key, own_key) > 0.8
+                if value == own
+                else key == own_key
+                and (_likeness(value, own) > 0.8 or sorted(value) == sorted(own))
                 for own_key, own in self.workload.pod_labels.items()
             )
             for key, value in self.wrong.items()
-        )  # fmt: skip
+        )
 
     @property
     def has_service_labels(self) -> bool:
@@ -266,11 +268,13 @@ def wrong_selector(release: Release, service: Object) -> Iterator[Diagnosis]:
                 return
     elif all(w.namespace != namespace_of(service) for w in matching):
         yield Diagnosis(
-            Severity.OUTAGE, Cause.SELECTOR,
+            Severity.OUTAGE,
+            Cause.SELECTOR,
             f"Service {name_of(service)} is in the namespace {namespace_of(service)}, but the "
             f"pods of {matching[0].label} are in {matching[0].namespace}",
-            service, effect="it has no endpoints",
-        )  # fmt: skip
+            service,
+            effect="it has no endpoints",
+        )
 
 
 def _missed_namesake(release: Release, service: Object) -> Iterator[Diagnosis]:
@@ -287,11 +291,14 @@ def _missed_namesake(release: Release, service: Object) -> Iterator[Diagnosis]:
             has_own = any(port.service is not service for port in release.ports_of(behind[0]))
             is_sure = namesake.is_unselected and namesake.declared and has_own and len(images) > 1
             yield Diagnosis(
-                Severity.OUTAGE if is_sure else Severity.ADVICE, Cause.SELECTOR,
+                Severity.OUTAGE if is_sure else Severity.ADVICE,
+                Cause.SELECTOR,
                 f"Service {name} selects the pods of {behind[0].label}, and not those of the "
                 f"{workload.kind} with its name",
-                service, workload=workload.label, effect="its calls may go to the wrong program",
-            )  # fmt: skip
+                service,
+                workload=workload.label,
+                effect="its calls may go to the wrong program",
+            )
 
 
 def _without_pods(candidate: _Candidate, severity: Severity) -> Diagnosis:
@@ -306,10 +313,12 @@ def _without_pods(candidate: _Candidate, severity: Severity) -> Diagnosis:
     change = patch_of(service, {"spec": {"selector": patch}})
     has_row = workload in candidate.release.workloads
     return Diagnosis(
-        severity, Cause.SELECTOR,
+        severity,
+        Cause.SELECTOR,
         f"Service {name_of(service)} selects no pod: those of {workload.label} lack the label "
         f"{'='.join(next(iter(wrong.items())))}",
-        service, workload=workload.label if has_row else "",
+        service,
+        workload=workload.label if has_row else "",
         effect="" if has_row else "it has no endpoints",
         fix=Fix(f"select the pods of {workload.label}", (change,)),
-    )  # fmt: skip
+    )

@@ -130,9 +130,12 @@ def _with_strays(port: ServicePort, stray: Workload, why: str = "") -> Diagnosis
         Cause.SELECTS_OTHERS,
         f"Service {name_of(port.service)} also selects the pods of {stray.kind} {stray.label}, "
         f"which {why or f'do not serve the port {port.target}'}",
-        port.service, workload=workload.label, fix=fix,
-        effect="calls that go to these pods are refused", detail=stray.label,
-    )  # fmt: skip
+        port.service,
+        workload=workload.label,
+        fix=fix,
+        effect="calls that go to these pods are refused",
+        detail=stray.label,
+    )
 
 
 def _with_wrong_policy(
@@ -175,14 +178,18 @@ def _with_wrong_policy(
         admitted = [f"{entry.get('port', 'any')}/{entry['protocol']}" for entry in entries]
         is_sure = not (is_spare or has_others) and (unused or is_needed)
         yield Diagnosis(
-            Severity.OUTAGE if is_sure else Severity.ADVICE, Cause.POLICY_BLOCKS,
+            Severity.OUTAGE if is_sure else Severity.ADVICE,
+            Cause.POLICY_BLOCKS,
             f"the NetworkPolicy {name_of(policy)} admits "
             f"{f'the port {listed(admitted)}' if admitted else 'nothing'}, but Service "
             f"{name_of(port.service)} sends calls to the port {number}/{port.protocol} of "
             f"{workload.label}",
-            policy, workload=workload.label, effect="no call gets through", fix=fix,
+            policy,
+            workload=workload.label,
+            effect="no call gets through",
+            fix=fix,
             detail=f"{name_of(port.service)}/{port.port['port']}",
-        )  # fmt: skip
+        )
 
 
 def _with_wrong_port(port: ServicePort, severity: Severity) -> Diagnosis:
@@ -232,6 +239,11 @@ def _unready_addresses(release: Release, service: Object) -> Iterator[Diagnosis]
     change = patch_of(service, {"spec": {"publishNotReadyAddresses": not publishes}})
     fix = Fix(f"set publishNotReadyAddresses to {str(not publishes).lower()}", (change,))
     yield Diagnosis(
-        Severity.ADVICE, Cause.UNREADY, title, service, workload=workload.label, effect=effect,
+        Severity.ADVICE,
+        Cause.UNREADY,
+        title,
+        service,
+        workload=workload.label,
+        effect=effect,
         fix=fix,
-    )  # fmt: skip
+    )

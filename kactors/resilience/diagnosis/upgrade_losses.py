@@ -101,13 +101,17 @@ def _still_needed(new: Release, gone: Objects, event: str) -> Iterator[Diagnosis
             names = listed(f"{kind} {name}" for kind, _, name in keys)
             lost, (lost_kind, _, lost_name) = gone[keys[0]], keys[0]
             yield Diagnosis(
-                Severity.BROKEN if sure else Severity.ADVICE, Cause.DELETED,
+                Severity.BROKEN if sure else Severity.ADVICE,
+                Cause.DELETED,
                 f"the upgrade deletes {names}, which {user.label} still needs",
                 lost if phases_of(lost) else user.manifest,
-                workload=user.label, event=event, replaces=OF_ROLLOUTS,
+                workload=user.label,
+                event=event,
+                replaces=OF_ROLLOUTS,
                 effect=f"new pods cannot start{'' if sure else ' unless a program makes it again'}:"
-                f" {lost_kind} {lost_name} {_why_deleted(lost)}", detail=names,
-            )  # fmt: skip
+                f" {lost_kind} {lost_name} {_why_deleted(lost)}",
+                detail=names,
+            )
 
 
 def _passive_contents(release: Release, store: Object) -> list[Object]:
@@ -129,12 +133,15 @@ def _emptied_namespaces(new: Release, gone: Objects, event: str) -> Iterator[Dia
     for store in (obj for obj in gone.values() if obj["kind"] == "Namespace"):
         if contents := _passive_contents(new, store):
             yield Diagnosis(
-                Severity.BROKEN, Cause.DELETED,
+                Severity.BROKEN,
+                Cause.DELETED,
                 f"the upgrade deletes {title_of(store)}, and with it "
                 f"{listed(map(title_of, contents))}",
-                contents[0], event=event, detail=title_of(store),
+                contents[0],
+                event=event,
+                detail=title_of(store),
                 effect=f"all in it is lost: {title_of(store)} {_why_deleted(store)}",
-            )  # fmt: skip
+            )
 
 
 def _may_come_back(release: Release, kind: str, namespace: str, name: str) -> bool:
@@ -164,11 +171,13 @@ def _lost_data(old: Release, new: Release, gone: Objects, event: str) -> Iterato
             is_static = _is_static(name_of(obj), obj["spec"], old)
             yield Diagnosis(
                 Severity.BROKEN if key in used and not is_static else Severity.ADVICE,
-                Cause.LOST_DATA, f"the upgrade deletes the PVC {name_of(obj)}",
-                obj, event=event,
+                Cause.LOST_DATA,
+                f"the upgrade deletes the PVC {name_of(obj)}",
+                obj,
+                event=event,
                 effect="its data is lost unless its volume is retained, and a rollback does not "
                 "bring it back",
-            )  # fmt: skip
+            )
 
 
 def _taken_volumes(old: Release, new: Release, event: str) -> Iterator[Diagnosis]:
@@ -182,12 +191,16 @@ def _taken_volumes(old: Release, new: Release, event: str) -> Iterator[Diagnosis
         is_taken = volume and volume in holders and volume not in assigned
         if is_taken and key not in existing and key in _needs(user):
             yield Diagnosis(
-                Severity.BROKEN, Cause.NEVER_READY,
+                Severity.BROKEN,
+                Cause.NEVER_READY,
                 f"the new PVC {name_of(claim)} names the volume {volume}, which stays reserved for "
                 f"the old PVC {holders[volume]}",
-                claim, workload=user.label, event=event, replaces=OF_ROLLOUTS,
+                claim,
+                workload=user.label,
+                event=event,
+                replaces=OF_ROLLOUTS,
                 effect="new pods cannot start until somebody removes the claimRef of the volume",
-            )  # fmt: skip
+            )
 
 
 def _is_static(name: str, spec: Object, release: Release) -> bool:
@@ -238,12 +251,17 @@ def _abandoned_claims(old: Release, new: Release, gone: Objects, event: str) -> 
         if losses:
             is_sure, text = max(losses, key=lambda loss: loss[0])
             yield Diagnosis(
-                Severity.BROKEN if is_sure else Severity.ADVICE, Cause.LOST_DATA,
-                f"{heir.label} {text}", heir.manifest, workload=heir.label, event=event,
+                Severity.BROKEN if is_sure else Severity.ADVICE,
+                Cause.LOST_DATA,
+                f"{heir.label} {text}",
+                heir.manifest,
+                workload=heir.label,
+                event=event,
                 detail=as_field(unused),
                 effect="its pods start with empty disks, while the old PVCs stay unused"
-                if is_sure else "its pods lack their data, unless a PV of the release has it",
-            )  # fmt: skip
+                if is_sure
+                else "its pods lack their data, unless a PV of the release has it",
+            )
 
 
 def _claim_templates_of(user: Workload) -> dict[str, Object]:
@@ -325,10 +343,12 @@ def _duplicate_keys(old: Object, new: Object, event: str) -> Iterator[Diagnosis]
                 Cause.DUPLICATE_KEY,
                 f"the upgrade changes one of several entries for {key} in {new['kind']} "
                 f"{name_of(new)}",
-                new, event=event,
+                new,
+                event=event,
                 effect=f"{tool} cannot tell them apart, and may change or remove the wrong one, "
-                "which the table does not show", detail=str(key),
-            )  # fmt: skip
+                "which the table does not show",
+                detail=str(key),
+            )
 
 
 def _items_by_key(obj: Object) -> dict[str, list[Object]]:
@@ -357,17 +377,24 @@ def _replaced_stores(release: Release, event: str) -> Iterator[Diagnosis]:
         if obj["kind"] in STORES and (reason := why_recreated(obj)):
             if contents := _passive_contents(release, obj):
                 yield Diagnosis(
-                    Severity.BROKEN, Cause.LOST_DATA,
+                    Severity.BROKEN,
+                    Cause.LOST_DATA,
                     f"{title_of(obj)}, which holds {listed(map(title_of, contents))}, {reason}",
-                    obj, event=event, effect="all that it contains is lost",
-                )  # fmt: skip
+                    obj,
+                    event=event,
+                    effect="all that it contains is lost",
+                )
             for user in (user for user in _lasting(release) if identity_of(obj) in _needs(user)):
                 yield Diagnosis(
-                    Severity.BROKEN, Cause.LOST_DATA,
+                    Severity.BROKEN,
+                    Cause.LOST_DATA,
                     f"{obj['kind']} {name_of(obj)} of {user.label} {reason}",
-                    obj, workload=user.label, event=event, replaces=OF_ROLLOUTS,
+                    obj,
+                    workload=user.label,
+                    event=event,
+                    replaces=OF_ROLLOUTS,
                     effect="all that it contains is lost",
-                )  # fmt: skip
+                )
 
 
 def _revoked_tokens(release: Release, event: str) -> Iterator[Diagnosis]:
@@ -380,9 +407,12 @@ def _revoked_tokens(release: Release, event: str) -> Iterator[Diagnosis]:
             is_revoked = has_token and is_replaced(account) and not phases_of(user.manifest)
             if is_revoked and roles_of(release, user):
                 yield Diagnosis(
-                    Severity.ADVICE if is_shared else Severity.OUTAGE, Cause.REVOKED_TOKEN,
+                    Severity.ADVICE if is_shared else Severity.OUTAGE,
+                    Cause.REVOKED_TOKEN,
                     f"the ServiceAccount of {user.label} is a hook, which each upgrade deletes and "
                     "creates again",
-                    account, workload=user.label, event=event,
+                    account,
+                    workload=user.label,
+                    event=event,
                     effect="the API server refuses its running pods until they get new tokens",
-                )  # fmt: skip
+                )

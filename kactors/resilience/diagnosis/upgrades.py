@@ -111,10 +111,17 @@ def _immutable(trial: Trial, event: str, failure: Failure) -> Diagnosis:
                 fix = _with_selectors(fix, left, installation.lifecycle.previous or ())
     label = workload.label if workload else ""
     return Diagnosis(
-        severity, Cause.IMMUTABLE, title, subject,
-        workload=label, event=event, effect=effect, fix=fix, replaces=OF_ROLLOUTS,
+        severity,
+        Cause.IMMUTABLE,
+        title,
+        subject,
+        workload=label,
+        event=event,
+        effect=effect,
+        fix=fix,
+        replaces=OF_ROLLOUTS,
         detail=as_field(fields),
-    )  # fmt: skip
+    )
 
 
 def _kept(new: Object, old: Object, fields: list[str]) -> Fix | None:
@@ -174,23 +181,29 @@ def _version_labels(release: Release) -> Iterator[Diagnosis]:
             is_sure, key = _version_in(labels)
             if key and not (phases_of(obj) or is_forced(obj)) and labels[key] not in name_of(obj):
                 yield Diagnosis(
-                    Severity.BROKEN if is_sure else Severity.ADVICE, Cause.VERSION_LABEL,
+                    Severity.BROKEN if is_sure else Severity.ADVICE,
+                    Cause.VERSION_LABEL,
                     f"the immutable {place} of {label} has the label {key}",
-                    obj, workload=label, event=ROLLOUT,
-                    effect="the upgrade to any version with another value fails", detail=key,
-                )  # fmt: skip
+                    obj,
+                    workload=label,
+                    event=ROLLOUT,
+                    effect="the upgrade to any version with another value fails",
+                    detail=key,
+                )
     for job in release.jobs:
         is_sure, key = _version_in(job.pod_labels)
         spec = job.manifest["spec"]
         is_kept = not phases_of(job.manifest) and "ttlSecondsAfterFinished" not in spec
         if is_sure and is_kept and job.kind == "Job" and not is_forced(job.manifest):
             yield Diagnosis(
-                Severity.ADVICE, Cause.VERSION_LABEL,
+                Severity.ADVICE,
+                Cause.VERSION_LABEL,
                 f"the immutable template of Job {job.label} has the label {key}",
-                job.manifest, event=ROLLOUT,
+                job.manifest,
+                event=ROLLOUT,
                 effect="the upgrade to another version fails, unless the Job gets another name",
                 detail=key,
-            )  # fmt: skip
+            )
     for service in {port.host: port.service for port in release.ports}.values():
         is_sure, key = _version_in(service["spec"]["selector"])
         if is_sure:
@@ -199,12 +212,15 @@ def _version_labels(release: Release) -> Iterator[Diagnosis]:
             change = patch_of(service, {"spec": {"selector": dict.fromkeys(keys)}})
             fix = Fix(f"do not select {listed(keys)}", (change,))
             yield Diagnosis(
-                Severity.OUTAGE, Cause.VERSION_LABEL,
+                Severity.OUTAGE,
+                Cause.VERSION_LABEL,
                 f"Service {name_of(service)} selects the label {key}",
-                service, event=ROLLOUT, fix=fix if selector.keys() - keys else None,
+                service,
+                event=ROLLOUT,
+                fix=fix if selector.keys() - keys else None,
                 effect="an upgrade to another version leaves it no pod until a new one is ready",
                 detail=key,
-            )  # fmt: skip
+            )
 
 
 def _version_in(labels: dict[str, str]) -> tuple[bool, str]:
@@ -232,11 +248,13 @@ def _new_secrets(release: Release, target: Release) -> Iterator[Diagnosis]:
         ]
         if users:
             yield Diagnosis(
-                Severity.ADVICE, Cause.NEW_SECRET,
+                Severity.ADVICE,
+                Cause.NEW_SECRET,
                 f"each upgrade gives Secret {name_of(secret)} new random values",
-                secret, event=ROLLOUT,
+                secret,
+                event=ROLLOUT,
                 effect=f"it does not restart {listed(users)}, whose pods may keep the old ones",
-            )  # fmt: skip
+            )
 
 
 def _reset_replicas(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
@@ -255,12 +273,15 @@ def _reset_replicas(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
     is_helm = applier_of(workload.manifest) is Deployer.HELM
     caveat = "The upgrade that removes the field scales to one pod for a moment."
     yield Diagnosis(
-        Severity.OUTAGE if is_lower else Severity.ADVICE, Cause.REPLICAS_RESET,
+        Severity.OUTAGE if is_lower else Severity.ADVICE,
+        Cause.REPLICAS_RESET,
         f"each upgrade resets {workload.label} to replicas: {replicas}, against its autoscaler",
-        workload.manifest, workload=workload.label, event=ROLLOUT,
+        workload.manifest,
+        workload=workload.label,
+        event=ROLLOUT,
         effect=effect + "; Helm 4 may fail with a conflict instead" * is_helm,
         fix=Fix("leave replicas to the autoscaler", (change,), caveat),
-    )  # fmt: skip
+    )
 
 
 def _no_recovery(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
@@ -275,20 +296,28 @@ def _no_recovery(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
     previous = map(identity_of, trial.installation.lifecycle.previous or ())
     is_installed = identity_of(workload.manifest) in previous
     yield Diagnosis(
-        Severity.BROKEN, Cause.NO_RECOVERY,
+        Severity.BROKEN,
+        Cause.NO_RECOVERY,
         f"{workload.label} is an OrderedReady StatefulSet, so a rollback does not replace a pod "
         "that is not ready",
-        workload.manifest, workload=workload.label, event="bad-rollout",
+        workload.manifest,
+        workload=workload.label,
+        event="bad-rollout",
         effect="the pod keeps the bad version until somebody deletes it",
         fix=None if is_installed else Fix("manage its pods in parallel", (change,), caveat),
-    )  # fmt: skip
+    )
 
 
 def _no_overlap(title: str, subject: Object, workload: Workload, event: str) -> Diagnosis:
     return Diagnosis(
-        Severity.OUTAGE, Cause.NO_OVERLAP, title, subject,
-        workload=workload.label, event=event, replaces=(*OF_ROLLOUTS, Cause.STOPS_TOO_EARLY),
-    )  # fmt: skip
+        Severity.OUTAGE,
+        Cause.NO_OVERLAP,
+        title,
+        subject,
+        workload=workload.label,
+        event=event,
+        replaces=(*OF_ROLLOUTS, Cause.STOPS_TOO_EARLY),
+    )
 
 
 def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> Iterator[Diagnosis]:
@@ -343,11 +372,15 @@ def _between(trial: Trial, upgrade: Upgrade, old: Workload, new: Workload) -> It
     had = old.manifest["spec"].get("replicas", 1)
     if UPGRADE in row and new.autoscaler and "replicas" not in new.manifest["spec"] and had > 1:
         yield Diagnosis(
-            Severity.ADVICE, Cause.REPLICAS_RESET,
+            Severity.ADVICE,
+            Cause.REPLICAS_RESET,
             f"the upgrade removes the replicas of {label}, which resets them from {had} to 1",
-            new.manifest, workload=label, event=UPGRADE,
-            effect="one pod is left until the autoscaler notices", detail="removed",
-        )  # fmt: skip
+            new.manifest,
+            workload=label,
+            event=UPGRADE,
+            effect="one pod is left until the autoscaler notices",
+            detail="removed",
+        )
 
 
 def _is_replaced_by_force(old: Workload, new: Workload) -> bool:
@@ -367,19 +400,27 @@ def _leftover_strategy(trial: Trial, new: Workload) -> Iterator[Diagnosis]:
     has_recreate = field(new.manifest, "spec", "strategy", "type") == "Recreate"
     if had_defaults and has_recreate and applier_of(new.manifest) is Deployer.HELM:
         yield Diagnosis(
-            Severity.ADVICE, Cause.REFUSED,
+            Severity.ADVICE,
+            Cause.REFUSED,
             f"the upgrade changes the strategy of {new.label} to Recreate",
-            new.manifest, workload=new.label, event=UPGRADE,
+            new.manifest,
+            workload=new.label,
+            event=UPGRADE,
             effect="if Helm 4 has installed the old release, it fails without --server-side=false",
             detail="strategy",
-        )  # fmt: skip
+        )
 
 
 def _of_old(title: str, new: Workload, event: str, replaces: tuple[Cause, ...]) -> Diagnosis:
     return Diagnosis(
-        Severity.ADVICE, Cause.OLD_RELEASE, title, new.manifest,
-        workload=new.label, event=event, replaces=replaces,
-    )  # fmt: skip
+        Severity.ADVICE,
+        Cause.OLD_RELEASE,
+        title,
+        new.manifest,
+        workload=new.label,
+        event=event,
+        replaces=replaces,
+    )
 
 
 def _stop_of(workload: Workload) -> list[object]:

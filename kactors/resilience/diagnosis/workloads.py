@@ -63,12 +63,15 @@ def _tolerated_cordon(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
     caveat = "Name the taints that it must tolerate by their keys."
     for event in (*stays, *(event for event in DRAINS if event in row)):
         yield Diagnosis(
-            Severity.OUTAGE if stays else Severity.ADVICE, Cause.TOLERATES_CORDON,
+            Severity.OUTAGE if stays else Severity.ADVICE,
+            Cause.TOLERATES_CORDON,
             f"{workload.label} tolerates the taint of a cordoned node, so its pods can return to "
             f"a drained node{', and they stay on a lost one' * bool(stays)}",
-            workload.manifest, workload=workload.label, event=event,
+            workload.manifest,
+            workload=workload.label,
+            event=event,
             fix=Fix("remove that toleration", (change,), caveat),
-        )  # fmt: skip
+        )
 
 
 def _jobs_in_budgets(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
@@ -94,12 +97,16 @@ def _jobs_in_budgets(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
         )
         for event in stuck or [INSTALL]:
             yield Diagnosis(
-                Severity.BROKEN if stuck else Severity.ADVICE, Cause.BUDGET_SELECTS_JOB,
+                Severity.BROKEN if stuck else Severity.ADVICE,
+                Cause.BUDGET_SELECTS_JOB,
                 f"the PodDisruptionBudget {name_of(budget)} also selects the pods of "
                 f"{jobs[0].kind} {jobs[0].label}, and allows no eviction while one of them exists",
-                budget, workload=workload.label, event=event, replaces=(Cause.BUDGET_BLOCKS,),
+                budget,
+                workload=workload.label,
+                event=event,
+                replaces=(Cause.BUDGET_BLOCKS,),
                 fix=Fix("leave the pods of Jobs out of its selector", (change,)),
-            )  # fmt: skip
+            )
 
 
 def _unreachable_webhook(release: Release, webhook: Webhook) -> Iterator[Diagnosis]:
@@ -147,12 +154,16 @@ def _blocked_servers(trial: Trial, webhook: Webhook) -> Iterator[Diagnosis]:
             fix = Fix("exempt its own pods from the webhook", (change,), caveat)
         for event in seen or [INSTALL]:
             yield Diagnosis(
-                Severity.BROKEN if seen else Severity.ADVICE, Cause.WEBHOOK_BLOCKS_ITSELF,
+                Severity.BROKEN if seen else Severity.ADVICE,
+                Cause.WEBHOOK_BLOCKS_ITSELF,
                 f"the webhook {webhook.spec['name']} must admit the pods of {server.label}, which "
                 "serve it, so none can be created once all are down",
-                webhook.configuration, workload=server.label, event=event, fix=fix,
+                webhook.configuration,
+                workload=server.label,
+                event=event,
+                fix=fix,
                 detail=webhook.spec["name"],
-            )  # fmt: skip
+            )
 
 
 def _idle_autoscalers(release: Release) -> Iterator[Diagnosis]:

@@ -66,9 +66,15 @@ _WORKLOADS_MAX: Final = 300
 _OBJECTS_MAX: Final = 5_000
 #: Set by an API server; files that were saved with ``kubectl get`` have them.
 _SERVER_FIELDS: Final = (
-    "uid", "resourceVersion", "generation", "creationTimestamp", "managedFields", "selfLink",
-    "ownerReferences", "finalizers",
-)  # fmt: skip
+    "uid",
+    "resourceVersion",
+    "generation",
+    "creationTimestamp",
+    "managedFields",
+    "selfLink",
+    "ownerReferences",
+    "finalizers",
+)
 #: The versions of workloads that were removed before the oldest release that can be simulated.
 _BEFORE_OLDEST: Final = re.compile(r"(apps|extensions)/v1beta[12]")
 #: Kinds without which the rest of a chart can be tested, as their absence causes no finding.

@@ -121,10 +121,14 @@ class Lifecycle:
                 if all(reason.text != known.text for known in intake.refusals)
             ]
         return attrs.evolve(
-            self, rendered=intake.release.objects, upgrades=upgrades, refusals=refusals,
-            previous=old.release.objects if old else None, previous_given=old.given if old else (),
+            self,
+            rendered=intake.release.objects,
+            upgrades=upgrades,
+            refusals=refusals,
+            previous=old.release.objects if old else None,
+            previous_given=old.given if old else (),
             diagnoses=[*self.diagnoses, *(_new_unknown_fields(old, intake) if old else ())],
-        )  # fmt: skip
+        )
 
     def _handed_over(self, old: Intake, new: Intake) -> set[Identity]:
         """Return the objects that move to a peer; one with data may be pruned on the way."""
@@ -152,11 +156,14 @@ def _new_unknown_fields(old: Intake, new: Intake) -> Iterator[Diagnosis]:
         # Most of a CRD is a schema of any content.
         if is_new and obj not in refused and obj["kind"] != "CustomResourceDefinition":
             yield Diagnosis(
-                Severity.BROKEN, Cause.REFUSED,
-                f"{title_of(obj)} now has the unknown field {path}", obj, detail=path,
+                Severity.BROKEN,
+                Cause.REFUSED,
+                f"{title_of(obj)} now has the unknown field {path}",
+                obj,
+                detail=path,
                 effect="the API server refuses the object, or drops the field",
                 remedy="correct the name or the indentation of the field",
-            )  # fmt: skip
+            )
 
 
 def _merged(base: Any, patched: Any, upgraded: Any) -> Any:
@@ -247,10 +254,14 @@ def lost_references(source: Source, old: Source | None) -> Iterator[Diagnosis]:
         is_new = warning.code in _REMEDIES and warning.id not in known
         if is_new and (user := users.get(warning.fields["object"])):
             yield Diagnosis(
-                Severity.BROKEN, Cause.MISSING_OBJECT, str(warning), user,
-                detail=warning.fields.get("source", "cycle"), effect="Flux waits for it forever",
+                Severity.BROKEN,
+                Cause.MISSING_OBJECT,
+                str(warning),
+                user,
+                detail=warning.fields.get("source", "cycle"),
+                effect="Flux waits for it forever",
                 remedy=_REMEDIES[warning.code],
-            )  # fmt: skip
+            )
 
 
 def _as_sent(upgrade: Sequence[Object], installation: Sequence[Object]) -> Iterator[Object]:

@@ -34,9 +34,14 @@ def with_test_clients(policy: Object) -> Object:
 def admits_anyone(policies: Iterable[Object], pod: Object, port: int, protocol: str) -> bool:
     """Return whether there can be any client that the policies let through to a port of a pod."""
     return not forbidding(
-        map(with_test_clients, policies), INGRESS, pod, PolicyPeer("172.16.0.1"), (port, protocol),
-        target=pod, namespace_labels=lambda _: {},
-    )  # fmt: skip
+        map(with_test_clients, policies),
+        INGRESS,
+        pod,
+        PolicyPeer("172.16.0.1"),
+        (port, protocol),
+        target=pod,
+        namespace_labels=lambda _: {},
+    )
 
 
 def blocker_of(
@@ -62,10 +67,14 @@ def _blocker(
 ) -> Object | None:
     def is_allowed(some: Sequence[Object]) -> bool:
         return not forbidding(
-            some, direction, pod, PolicyPeer("10.244.0.2", peer), port,
+            some,
+            direction,
+            pod,
+            PolicyPeer("10.244.0.2", peer),
+            port,
             target=pod if direction == INGRESS else peer,
             namespace_labels=lambda name: {"name": name} | labels(name),
-        )  # fmt: skip
+        )
 
     own = [policy for policy in rules if namespace_of(policy) == namespace_of(pod)]
     if pod["spec"].get("hostNetwork") or is_allowed(own):

@@ -28,12 +28,15 @@ def early_hooks(
         name = name_of(hook) if is_namespace else namespace_of(with_namespace(hook, namespace))
         if (missing := later.pop(name, None)) and not is_namespace:
             yield Diagnosis(
-                Severity.BROKEN, Cause.HOOK_ORDER,
+                Severity.BROKEN,
+                Cause.HOOK_ORDER,
                 f"the {phase} hook {hook['kind']} {name_of(hook)} needs Namespace {name}, which "
                 "does not exist then",
-                missing, event=event, effect=f"helm {phase.removeprefix('pre-')} fails",
+                missing,
+                event=event,
+                effect=f"helm {phase.removeprefix('pre-')} fails",
                 detail=name_of(hook),
-            )  # fmt: skip
+            )
 
 
 def undefined_kinds(source: Source) -> Iterator[Refusal]:
@@ -70,13 +73,15 @@ def unknown_kinds(old: Source, new: Source, event: str, policy: str) -> Iterator
         if is_sent and new.is_in_crds(definition) and not is_applied and type_of(obj) not in served:
             # The output of `helm get manifest` lacks the CRDs of that folder.
             yield Diagnosis(
-                Severity.BROKEN if old.chart else Severity.ADVICE, Cause.REFUSED,
+                Severity.BROKEN if old.chart else Severity.ADVICE,
+                Cause.REFUSED,
                 f"{obj['kind']} {name_of(obj)} needs {obj['apiVersion']} of the CRD "
                 f"{name_of(definition)}, which the old release lacks",
-                definition, event=event,
+                definition,
+                event=event,
                 effect="helm upgrade ignores the folder crds, and fails unless you apply it first",
                 detail=name_of(obj),
-            )  # fmt: skip
+            )
 
 
 def _crds_of(source: Source) -> dict[str, Object]:
@@ -100,17 +105,22 @@ def moved_crds(
         may_be_taken = was_owned or takes_ownership or RELEASE_NAME in annotations_of(crd)
         if heir and is_owned and not may_be_taken:
             yield Diagnosis(
-                Severity.BROKEN if old.chart else Severity.ADVICE, Cause.REFUSED,
+                Severity.BROKEN if old.chart else Severity.ADVICE,
+                Cause.REFUSED,
                 f"the CRD {name} becomes a template, but the old release does not own it",
-                heir, event=event, effect="helm upgrade fails without --take-ownership",
+                heir,
+                event=event,
+                effect="helm upgrade fails without --take-ownership",
                 detail="ownership",
-            )  # fmt: skip
+            )
         elif was_owned and not is_owned and not is_kept(crd):
             is_sure = old.chart and name in wanted
             yield Diagnosis(
-                Severity.BROKEN if is_sure else Severity.ADVICE, Cause.LOST_DATA,
+                Severity.BROKEN if is_sure else Severity.ADVICE,
+                Cause.LOST_DATA,
                 f"the upgrade deletes the CRD {name}, for which it renders no ordinary template",
-                wanted.get(name, crd), event=event,
+                wanted.get(name, crd),
+                event=event,
                 effect="all its custom resources in the cluster are deleted, as the installed CRD "
                 "lacks the annotation helm.sh/resource-policy: keep",
-            )  # fmt: skip
+            )

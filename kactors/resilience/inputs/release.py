@@ -38,8 +38,12 @@ REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
 
 CONTROLLERS: Final = (
-    "Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController",
-)  # fmt: skip
+    "Deployment",
+    "StatefulSet",
+    "DaemonSet",
+    "ReplicaSet",
+    "ReplicationController",
+)
 #: Labels that a StatefulSet gives to one of its pods.
 OF_ONE_POD: Final = ("statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")
 

@@ -33,13 +33,19 @@ _STRATEGY_FIELDS: Final = {
     """,
 }
 _OWN_FIELDS: Final = (
-    "strategy", "workloadRef", "rollbackWindow", "progressDeadlineAbort", "restartAt", "analysis",
-)  # fmt: skip
+    "strategy",
+    "workloadRef",
+    "rollbackWindow",
+    "progressDeadlineAbort",
+    "restartAt",
+    "analysis",
+)
 #: The kinds that a ``workloadRef`` may name, with the paths of their templates.
 _TEMPLATES: Final = {
-    "Deployment": ("spec", "template"), "ReplicaSet": ("spec", "template"),
+    "Deployment": ("spec", "template"),
+    "ReplicaSet": ("spec", "template"),
     "PodTemplate": ("template",),
-}  # fmt: skip
+}
 _HASHES: Final = ("pod-template-hash", "rollouts-pod-template-hash")
 _KINDS: Final = ("Deployment", "Rollout")
 

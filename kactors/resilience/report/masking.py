@@ -21,9 +21,17 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of
 
 #: Variables often repeat these fields, and most fixes would be useless without them.
-_PUBLIC: Final = frozenset({
-    "apiVersion", "kind", "type", "labels", "selector", "labelSelector", "topologyKey",
-})  # fmt: skip
+_PUBLIC: Final = frozenset(
+    {
+        "apiVersion",
+        "kind",
+        "type",
+        "labels",
+        "selector",
+        "labelSelector",
+        "topologyKey",
+    }
+)
 #: Any other header may carry a credential, whatever its name is.
 _PUBLIC_HEADER: Final = re.compile(r"(?i)host|user-agent|content-type|accept.*")
 _WORD: Final = re.compile(r"(\w+)")

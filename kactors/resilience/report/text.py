@@ -67,9 +67,13 @@ def finding_lines(result: Result) -> Iterator[str]:
 def _wrapped(text: str, prefix: str = "") -> list[str]:
     """Return the lines of a paragraph; names stay whole, so that they can be copied."""
     return wrap(
-        text, _WIDTH, initial_indent=prefix, subsequent_indent=" " * len(prefix),
-        break_on_hyphens=False, break_long_words=False,
-    )  # fmt: skip
+        text,
+        _WIDTH,
+        initial_indent=prefix,
+        subsequent_indent=" " * len(prefix),
+        break_on_hyphens=False,
+        break_long_words=False,
+    )
 
 
 def _details(result: Result, group: Sequence[Finding]) -> Iterator[str]:

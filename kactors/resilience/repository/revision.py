@@ -21,9 +21,13 @@ from kactors.scenario.errors import InvalidScenario
 
 #: With these, Git starts no hook and no daemon, and writes the whole tree and nothing else.
 _SETTINGS: Final = (
-    f"core.hooksPath={os.devnull}", "core.fsmonitor=false", "core.splitIndex=false",
-    "core.sparseCheckout=false", "index.sparse=false", "submodule.recurse=false",
-)  # fmt: skip
+    f"core.hooksPath={os.devnull}",
+    "core.fsmonitor=false",
+    "core.splitIndex=false",
+    "core.sparseCheckout=false",
+    "index.sparse=false",
+    "submodule.recurse=false",
+)
 #: In a hook of Git, these would lead each command to the repository of the commit.
 _OF_HOOKS: Final = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX")
 _LINK, _SUBMODULE = "120000", "160000"
@@ -63,9 +67,13 @@ def _git(folder: Path, *arguments: str, **variables: str) -> str:
     command = ["git", *(word for setting in _SETTINGS for word in ("-c", setting)), *arguments]
     try:
         result = subprocess.run(  # noqa: S603 - the user's own program, without a shell
-            command, capture_output=True, stdin=subprocess.DEVNULL, check=False, cwd=folder,
+            command,
+            capture_output=True,
+            stdin=subprocess.DEVNULL,
+            check=False,
+            cwd=folder,
             env=environment | variables,
-        )  # fmt: skip
+        )
     except OSError as problem:
         raise GitFailed(f"`git` does not start: {problem.strerror}. Install it.") from None
     if result.returncode:

@@ -17,8 +17,11 @@ from kactors.search.junit import Case, junit_xml
 _MARKDOWN_MAX: Final = 64_000
 _NOTE_MAX: Final = 600
 _TESTS: Final[Mapping[str | None, Literal["passed", "failure", "error", "skipped"]]] = {
-    "held": "passed", "violated": "failure", "inconclusive": "error", None: "skipped",
-}  # fmt: skip
+    "held": "passed",
+    "violated": "failure",
+    "inconclusive": "error",
+    None: "skipped",
+}
 
 
 def _status(outcome: Outcome, entry: Entry) -> str:
@@ -120,8 +123,10 @@ def junit(outcome: Outcome) -> str:
 def write_files(outcome: Outcome, options: Mapping[str, Any]) -> None:
     """Write every file that the options ask for."""
     writers: dict[str, Callable[[Outcome], str]] = {
-        "junit": junit, "markdown": markdown, "sarif": sarif,
-    }  # fmt: skip
+        "junit": junit,
+        "markdown": markdown,
+        "sarif": sarif,
+    }
     for name, writer in writers.items():
         if options[name] is not None:
             write_text(writer(outcome), options[name])

@@ -305,9 +305,13 @@ class Survey:
             earlier = Earlier(baseline=self._baselines.get(old.name if old else new.name))
             if old and olds:
                 earlier = earlier_of(
-                    old.name, olds.tree, partial(olds.of, old), self.options,
-                    lambda step: self.look(f"{count}: {step}"), earlier.baseline,
-                )  # fmt: skip
+                    old.name,
+                    olds.tree,
+                    partial(olds.of, old),
+                    self.options,
+                    lambda step: self.look(f"{count}: {step}"),
+                    earlier.baseline,
+                )
             try:
                 self._check(new, reading, among_peers(earlier), count)
             except NoWorkloads as problem:

@@ -175,10 +175,13 @@ class Observation:
         for workload in sets:
             template = installed[identity_of(workload.manifest)]["spec"]["template"]
             step = Patch(
-                name_of(workload.manifest), kind="statefulsets", namespace=workload.namespace,
+                name_of(workload.manifest),
+                kind="statefulsets",
+                namespace=workload.namespace,
                 patch=[{"op": "replace", "path": "/spec/template", "value": template}],
-                content_type=JSON_PATCH, at_s=0.0,
-            )  # fmt: skip
+                content_type=JSON_PATCH,
+                at_s=0.0,
+            )
             environment.admin.start([step])
         for _ in range(_REACTION_S if sets else 0):
             environment.second()

@@ -83,7 +83,10 @@ def diagnose_program(release: Release, workload: Workload, program: Program) -> 
         change = patch_of(manifest, workload.nested({"containers": containers}))
         # It may also be waiting for something that only the user's cluster has.
         yield Diagnosis(
-            Severity.ADVICE, Cause.KILLED_AT_START,
-            f"the probes of {label} kill its program before it listens", manifest, workload=label,
+            Severity.ADVICE,
+            Cause.KILLED_AT_START,
+            f"the probes of {label} kill its program before it listens",
+            manifest,
+            workload=label,
             fix=Fix("give it a startup probe that waits for 300 s", (change,)),
-        )  # fmt: skip
+        )

@@ -120,9 +120,11 @@ class Upgrade:
         """The old release, in the same cluster, with the assumptions about its heirs."""
         traits = {old.label: self.new.assumptions.of(new) for old, new in self.pairs}
         return attrs.evolve(
-            self.new, release=self._old_release, assumptions=Assumptions(traits),
+            self.new,
+            release=self._old_release,
+            assumptions=Assumptions(traits),
             lifecycle=Lifecycle(is_chart=True),
-        )  # fmt: skip
+        )
 
     @cached_property
     def pairs(self) -> list[tuple[Workload, Workload]]:
@@ -282,7 +284,12 @@ def _helm(
     hooks = [obj for obj in new.values() if phases_of(obj)]
     waits = len(hooks) + sum(map(is_forced, new.values())) + target.waves
     return HelmUpgrade(
-        new.values(), previous=old.values(), at_s=at_s, rollback=rollback, keep_going=True,
-        wait=any(last in phases_of(hook) for hook in hooks), timeout_s=target.helm_timeout_s,
+        new.values(),
+        previous=old.values(),
+        at_s=at_s,
+        rollback=rollback,
+        keep_going=True,
+        wait=any(last in phases_of(hook) for hook in hooks),
+        timeout_s=target.helm_timeout_s,
         patience_s=target.helm_timeout_s * (2 * waits + 2),
-    )  # fmt: skip
+    )

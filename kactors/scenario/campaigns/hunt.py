@@ -192,10 +192,14 @@ class ScenarioHunt:
         shrink = partial(shrink_failure, reference=self.reference, images=self.images)
         shrinking.make_runs(
             partial(shrink, acceptance=runner.acceptance, until=until),
-            takewhile(lambda _: time() < until, groups), lambda _: None,
-            kind=Smaller, activity="shrinking failures", total=len(groups), preload=_PRELOAD,
+            takewhile(lambda _: time() < until, groups),
+            lambda _: None,
+            kind=Smaller,
+            activity="shrinking failures",
+            total=len(groups),
+            preload=_PRELOAD,
             at_once=replace_with_smaller,
-        )  # fmt: skip
+        )
         runner.interrupted = shrinking.interrupted
         if groups and time() >= until:
             runner.display.say(

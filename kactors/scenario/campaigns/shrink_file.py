@@ -113,9 +113,13 @@ def shrink_file(
         if token:
             scenario = Token.parse(token).applied_to(scenario)
         shrunk = shrink(
-            scenario, chosen, runs_max=runs_max, attempt=attempt, on_smaller=told,
+            scenario,
+            chosen,
+            runs_max=runs_max,
+            attempt=attempt,
+            on_smaller=told,
             has_time=lambda: time() < until,
-        )  # fmt: skip
+        )
     if shrunk is None:
         return None
     if on_smallest is not None:

@@ -136,8 +136,10 @@ def _of_pods(
 NetworkEffect: TypeAlias = tuple[Callable[..., Fault], Callable[..., Fault], dict[str, Any]]
 #: A damaged packet fails its checksum, so on the links of hosts it is a lost one.
 _BY_SHARE: Final[Mapping[str, tuple[Callable[..., Fault], Callable[..., Fault]]]] = {
-    "loss": (Loss, PodLoss), "duplicate": (Duplicate, PodDuplicate), "corrupt": (Loss, PodCorrupt),
-}  # fmt: skip
+    "loss": (Loss, PodLoss),
+    "duplicate": (Duplicate, PodDuplicate),
+    "corrupt": (Loss, PodCorrupt),
+}
 
 
 def _network_effects(spec: Spec) -> Iterator[NetworkEffect]:

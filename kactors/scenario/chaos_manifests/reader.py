@@ -25,9 +25,16 @@ _PAUSE: Final = "experiment.chaos-mesh.org/pause"
 _NO_EQUIVALENT: Final = "kactors has no equivalent fault"
 #: Kinds of Chaos Mesh without a corresponding fault, besides those of `KINDS`.
 _OTHER_KINDS: Final = (
-    "AWSChaos", "AzureChaos", "DNSChaos", "GCPChaos", "HTTPChaos", "JVMChaos", "KernelChaos",
-    "PhysicalMachineChaos", "StressChaos",
-)  # fmt: skip
+    "AWSChaos",
+    "AzureChaos",
+    "DNSChaos",
+    "GCPChaos",
+    "HTTPChaos",
+    "JVMChaos",
+    "KernelChaos",
+    "PhysicalMachineChaos",
+    "StressChaos",
+)
 #: Kinds of manifests that are read, and their API groups; those without a group are read, too.
 _KINDS: Final = (*KINDS, "Schedule", "Workflow", "ChaosEngine", "ChaosExperiment")
 _GROUPS: Final = ("", "chaos-mesh.org", "litmuschaos.io")

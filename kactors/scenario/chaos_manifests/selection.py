@@ -30,9 +30,13 @@ _COMPONENTS: Final = ("etcd", "kube-apiserver", "kube-scheduler", "kube-controll
 _HOSTNAME: Final = "kubernetes.io/hostname"
 #: The parts of a selector that only apply to pods.
 _OF_PODS: Final = (
-    "namespaces", "labelSelectors", "expressionSelectors", "annotationSelectors", "fieldSelectors",
+    "namespaces",
+    "labelSelectors",
+    "expressionSelectors",
+    "annotationSelectors",
+    "fieldSelectors",
     "podPhaseSelectors",
-)  # fmt: skip
+)
 
 
 @attrs.frozen

@@ -147,9 +147,12 @@ class RenderingApi:
             if (group, version, kind) not in by_type:
                 model = REGISTRY.by_name("nodes" if (group, kind) in cluster_scoped else "secrets")
                 by_type[group, version, kind] = Resource(
-                    kind=kind, group=group, version=version, plural=kind.lower() + _STAND_IN,
+                    kind=kind,
+                    group=group,
+                    version=version,
+                    plural=kind.lower() + _STAND_IN,
                     strategy=model.strategy,
-                )  # fmt: skip
+                )
         return list(by_type.values())
 
     def _first_revision(self) -> Object:
@@ -159,7 +162,10 @@ class RenderingApi:
         """
         name = self._options.release
         record = {
-            "name": name, "namespace": self._namespace, "version": 1,
-            "info": {"status": "deployed"}, "chart": {"metadata": {"name": name}},
-        }  # fmt: skip
+            "name": name,
+            "namespace": self._namespace,
+            "version": 1,
+            "info": {"status": "deployed"},
+            "chart": {"metadata": {"name": name}},
+        }
         return {"data": {"release": b64encode(b64encode(json.dumps(record).encode())).decode()}}

@@ -52,10 +52,14 @@ def run_client(
         with uninterrupted():
             process = stack.enter_context(
                 subprocess.Popen(  # noqa: S603 - the user's own program, without a shell
-                    command, cwd=folder, env=variables,
-                    stdin=subprocess.DEVNULL, stdout=output, stderr=errors,
+                    command,
+                    cwd=folder,
+                    env=variables,
+                    stdin=subprocess.DEVNULL,
+                    stdout=output,
+                    stderr=errors,
                 )
-            )  # fmt: skip
+            )
             stack.callback(process.wait)  # after Ctrl-C, Popen itself waits only for a moment
             stack.callback(process.kill)
         while process.poll() is None:

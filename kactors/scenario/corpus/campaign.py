@@ -70,9 +70,14 @@ def catch_bug(
     (planted,) = chosen_bugs(package, (name,))
     with TemporaryDirectory() as folder:
         results = catching(
-            planted, seeds, Path(folder), perturb=perturb,
-            runs_max=RUNS_MAX if shrink else 1, detail=detail, limits=limits,
-        )  # fmt: skip
+            planted,
+            seeds,
+            Path(folder),
+            perturb=perturb,
+            runs_max=RUNS_MAX if shrink else 1,
+            detail=detail,
+            limits=limits,
+        )
         for result in results:
             source = result.source and with_mark(result.source, package, name)
             yield attrs.evolve(result, source=source)

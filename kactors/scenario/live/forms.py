@@ -32,8 +32,14 @@ from kactors.scenario.zones import initial_plan
 _SIMULATED_ONLY: Final = (NoTwoLead, NoOutOfMemory, LoadServed, Logged)
 #: The settings of a topology that a live cluster does not take.
 _FIXED: Final = (
-    "pools", "zones", "dns_replicas", "cloud", "etcd_clients", "master_machine", "stands_for",
-)  # fmt: skip
+    "pools",
+    "zones",
+    "dns_replicas",
+    "cloud",
+    "etcd_clients",
+    "master_machine",
+    "stands_for",
+)
 
 
 def _why_no_fault(fault: Fault, topology: Topology, *, containers: bool) -> str:
@@ -133,12 +139,21 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
         else:
             script.append(step)
     possible = attrs.evolve(
-        scenario, faults=FaultPlan(tuple(faults)), goals=goals, script=script, calls=made,
-        controllers=(), plugins=(), programs=(), clients=(), load=(),
-        workload=(*scenario.workload, *scenario.setup), setup=(),
+        scenario,
+        faults=FaultPlan(tuple(faults)),
+        goals=goals,
+        script=script,
+        calls=made,
+        controllers=(),
+        plugins=(),
+        programs=(),
+        clients=(),
+        load=(),
+        workload=(*scenario.workload, *scenario.setup),
+        setup=(),
         topology=attrs.evolve(scenario.topology, controller_manager="", scheduler=""),
         images=scenario.images if containers else (),
-    )  # fmt: skip
+    )
     left_out += _unsupported_parts(scenario)
     if containers:
         left_out += _unsupported_calls(scenario, possible)

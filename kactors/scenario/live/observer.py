@@ -182,12 +182,18 @@ class LiveObserver:
                 return
             self._running[node] = [
                 RunningContainer(
-                    node, *pods[container.pod_uid], container.pod_uid, container.container,
-                    "", "", 0, "",
+                    node,
+                    *pods[container.pod_uid],
+                    container.pod_uid,
+                    container.container,
+                    "",
+                    "",
+                    0,
+                    "",
                 )
                 for container in usage.containers
                 if container.pod_uid in pods
-            ]  # fmt: skip
+            ]
 
         async with open_nursery() as nursery:
             for node in nodes:

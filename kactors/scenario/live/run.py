@@ -51,8 +51,12 @@ from kactors.scenario.token import token_for
 
 #: The oracles that need no look into components; the others are named as left out.
 ORACLES: Final[tuple[type[Oracle], ...]] = (
-    Linearizability, OverCommit, OneIdentity, JobCompletions, EndpointsMatch,
-)  # fmt: skip
+    Linearizability,
+    OverCommit,
+    OneIdentity,
+    JobCompletions,
+    EndpointsMatch,
+)
 _LEFT_OUT: Final = tuple(
     f"the oracle of {name}: it inspects the internals of components"
     for name in ("store agreement", "watch caches", "informers", "garbage collection")
@@ -84,9 +88,13 @@ class LiveEnvironment(RunEnvironment):
     """The environment of a run on a live cluster."""
 
     def __init__(
-        self, scenario: Scenario, seed: int, cluster: LiveCluster, target: ClusterTarget,
+        self,
+        scenario: Scenario,
+        seed: int,
+        cluster: LiveCluster,
+        target: ClusterTarget,
         options: LiveOptions,
-    ) -> None:  # fmt: skip
+    ) -> None:
         like_simulated: Any = cluster
         super().__init__(
             scenario,
@@ -134,11 +142,15 @@ def run_live(scenario: Scenario, seed: int, options: LiveOptions) -> Outcome:
     ]
     topology = scenario.topology
     wanted = Wanted(
-        masters=topology.masters, nodes=topology.nodes, knobs=dict(topology.knobs),
-        without=topology.without, ip_families=topology.ip_families, runtime=options.runtime,
+        masters=topology.masters,
+        nodes=topology.nodes,
+        knobs=dict(topology.knobs),
+        without=topology.without,
+        ip_families=topology.ip_families,
+        runtime=options.runtime,
         kubernetes=topology.kubernetes,
         capacity=dict(topology.pools[0].capacity) if real and topology.pools else {},
-    )  # fmt: skip
+    )
     data = DataDirectory(options.data)
     if real:
         write_images(data.images, scenario)
@@ -264,9 +276,10 @@ def _with_real_containers(scenario: Scenario, images: Images) -> Scenario:
     convert = partial(as_real, given=images)
     script = [
         attrs.evolve(step, manifests=tuple(map(convert, step.manifests)))
-        if isinstance(step, Apply) else step
+        if isinstance(step, Apply)
+        else step
         for step in scenario.script
-    ]  # fmt: skip
+    ]
     return attrs.evolve(
         scenario, workload=tuple(map(convert, scenario.workload)), script=tuple(script)
     )

@@ -20,8 +20,10 @@ from kactors.scenario.why.pods import PodFate
 
 #: The mark and the CSS class of each result of a goal, in the order of the table.
 _RESULTS: Final = {
-    "no": ("✗ failed", "failed"), "not judged": ("○ not judged", "soft"), "yes": ("✓ held", "held"),
-}  # fmt: skip
+    "no": ("✗ failed", "failed"),
+    "not judged": ("○ not judged", "soft"),
+    "yes": ("✓ held", "held"),
+}
 
 
 def summary_tables(outcome: Outcome) -> str:

@@ -63,9 +63,16 @@ _CHOSEN: Final = frozenset((
 _CHOSEN_FOR_PODS: Final = _CHOSEN | {"volumeMounts", "volumes"}
 #: Fields of a status that are the same however often something failed on the way.
 _STATUS: Final = (
-    "availableReplicas", "desiredNumberScheduled", "numberReady", "phase", "readyReplicas",
-    "replicas", "state", "succeeded", "updatedReplicas",
-)  # fmt: skip
+    "availableReplicas",
+    "desiredNumberScheduled",
+    "numberReady",
+    "phase",
+    "readyReplicas",
+    "replicas",
+    "state",
+    "succeeded",
+    "updatedReplicas",
+)
 _NOT_CONTENT: Final = ("apiVersion", "kind", "metadata", "status")
 #: Numbers that count the way to the end. They cannot be learned: only faults make them differ.
 _COUNTER: Final = re.compile(r"(?i)(generation|attempts?)$")

@@ -155,10 +155,13 @@ class Administrator:
             # The run waits for the workloads anyway, and knows which pods may stay pending.
             wait = any("post-install" in phases_of(obj) for obj in release)
             installation = HelmUpgrade(
-                release, at_s=_PAUSE_S, patience_s=patience_s, wait=wait,
+                release,
+                at_s=_PAUSE_S,
+                patience_s=patience_s,
+                wait=wait,
                 timeout_s=self.helm_patience_s or 0.8 * patience_s,
                 keep_going=bool(self.helm_patience_s),
-            )  # fmt: skip
+            )
             steps.append(installation)
         self.start(steps)
 

@@ -102,9 +102,14 @@ class HelmUpgrade(Apply):
         # Of an ordinary object and a hook with the same name, the ordinary one is patched.
         previous = {key_of(obj): obj for obj in sorted(self.previous, key=phases_of, reverse=True)}
         release = ReleaseClient(
-            client, self.manifests, previous, self.action,
-            server_side=self.server_side, timeout_s=self.timeout_s, keep_going=self.keep_going,
-        )  # fmt: skip
+            client,
+            self.manifests,
+            previous,
+            self.action,
+            server_side=self.server_side,
+            timeout_s=self.timeout_s,
+            keep_going=self.keep_going,
+        )
         await (sync(release) if self._is_sync else _upgrade(release, wait=self.wait))
         if release.failures:
             raise HelmFailed(release.failures)

@@ -42,9 +42,11 @@ _HELM_PHASES: Final = {
     *(f"{prefix}-{action}" for prefix in ("pre", "post") for action in (*_ACTIONS, "delete")),
 }  # fmt: skip
 _SYNC_PHASE_OF: Final = {
-    "pre-install": "PreSync", "pre-upgrade": "PreSync",
-    "post-install": "PostSync", "post-upgrade": "PostSync",
-}  # fmt: skip
+    "pre-install": "PreSync",
+    "pre-upgrade": "PreSync",
+    "post-install": "PostSync",
+    "post-upgrade": "PostSync",
+}
 _POLICIES: Final = {
     "BeforeHookCreation": "before-hook-creation",
     "HookSucceeded": "hook-succeeded",

@@ -28,12 +28,22 @@ from kactors.scenario.script.hooks import (
 
 #: The kinds that are not ready as soon as they exist.
 AWAITED: Final = (
-    "PersistentVolumeClaim", "DaemonSet", "Pod", "ReplicaSet", "Deployment", "StatefulSet", "Job",
-)  # fmt: skip
+    "PersistentVolumeClaim",
+    "DaemonSet",
+    "Pod",
+    "ReplicaSet",
+    "Deployment",
+    "StatefulSet",
+    "Job",
+)
 NAMED_BY_PODS: Final = (
-    "ServiceAccount", "Secret", "ConfigMap", "PersistentVolumeClaim", "PriorityClass",
+    "ServiceAccount",
+    "Secret",
+    "ConfigMap",
+    "PersistentVolumeClaim",
+    "PriorityClass",
     "RuntimeClass",
-)  # fmt: skip
+)
 _POLL_S: Final = 1.0
 
 
@@ -187,9 +197,11 @@ class ReleaseClient:
             return _is_failed(stored or {})
         objects, _ = await located(self.client, obj)
         async with objects.watch(
-            namespace_of(created), revision=revision_of(created), timeout_seconds=1,
+            namespace_of(created),
+            revision=revision_of(created),
+            timeout_seconds=1,
             field_selector=f"metadata.name={name_of(obj)}",
-        ) as events:  # fmt: skip
+        ) as events:
             async for event in events:
                 if event.type == DELETED:
                     return _is_failed(event.object)

@@ -418,11 +418,12 @@ class Records:
         """Return the latest Events about an object, including repetitions, oldest first."""
         return [
             RecordedEvent(
-                self.seconds(at_ns), event.get("reason") or "",
+                self.seconds(at_ns),
+                event.get("reason") or "",
                 self.redactor.mask(event.get("message") or event.get("note") or ""),
             )
             for at_ns, event in self._events.get((kind, namespace, name), ())
-        ]  # fmt: skip
+        ]
 
     def has_event(self, key: Key, reason: str) -> bool:
         """Return whether `events` has one with a reason; this is cheap, as it masks nothing."""

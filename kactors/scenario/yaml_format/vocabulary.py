@@ -53,9 +53,15 @@ _SIGNED: Final = (("ClockJump", "seconds"), ("ClockDrift", "ppm"), ("NodePool", 
 _SHARES: Final = ("probability", "share", "slow")
 _TIMING: Final = ("at_s", "start", "end", "forever", "patience_s", "may_fail")
 _WORKLOADS: Final = (
-    names.deployment, names.stateful_set, names.daemon_set, names.job, names.service,
-    names.autoscaler, names.disruption_budget, names.zonal_disks,
-)  # fmt: skip
+    names.deployment,
+    names.stateful_set,
+    names.daemon_set,
+    names.job,
+    names.service,
+    names.autoscaler,
+    names.disruption_budget,
+    names.zonal_disks,
+)
 
 
 @classes.frozen

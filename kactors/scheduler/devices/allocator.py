@@ -411,8 +411,11 @@ def _by_policy(asked: int | None, there: int, policy: Object | None) -> int | No
         return None if "max" in bounds and amount > bounds["max"] else amount
     values = policy.get("validValues") or ()
     if values:
-        large = [amount for amount in sorted(amounts_of({str(v): v for v in values}).values())
-                 if amount >= asked]  # fmt: skip
+        large = [
+            amount
+            for amount in sorted(amounts_of({str(v): v for v in values}).values())
+            if amount >= asked
+        ]
         return large[0] if large else None
     return asked
 

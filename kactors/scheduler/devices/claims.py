@@ -24,8 +24,14 @@ if TYPE_CHECKING:
 #: Maximum pods that use one claim.
 RESERVED_MAX: Final = 256
 _FINALIZER: Final = "resource.kubernetes.io/delete-protection"
-_OPERATORS: Final = {"in": "In", "notin": "NotIn", "exists": "Exists", "!": "DoesNotExist",
-                     "gt": "Gt", "lt": "Lt"}  # fmt: skip
+_OPERATORS: Final = {
+    "in": "In",
+    "notin": "NotIn",
+    "exists": "Exists",
+    "!": "DoesNotExist",
+    "gt": "Gt",
+    "lt": "Lt",
+}
 
 
 def claim_names(pod: PodInfo) -> list[tuple[str, str | None]]:
@@ -284,8 +290,12 @@ def extended_claim(pod: PodInfo, classes: Mapping[str, str]) -> Object:
         )
     ]
     owner = {
-        "apiVersion": "v1", "kind": "Pod", "name": pod.name, "uid": pod.uid, "controller": True,
-    }  # fmt: skip
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "name": pod.name,
+        "uid": pod.uid,
+        "controller": True,
+    }
     return {
         "apiVersion": "resource.k8s.io/v1",
         "kind": "ResourceClaim",

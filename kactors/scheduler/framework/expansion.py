@@ -23,11 +23,17 @@ _RESIZE_PRE_FILTERS: Final = ("NodeName", "NodeUnschedulable", "TaintToleration"
 #: The plugins of upstream that fail at an extension point unless they have run at an earlier one.
 _NEEDS_STATE: Final = {
     ("filter", "preFilter"): (
-        "DynamicResources", "InterPodAffinity", "NodeDeclaredFeatures", "NodePorts",
-        "NodeResourcesFit", "PodTopologySpread", "VolumeBinding", "VolumeRestrictions",
+        "DynamicResources",
+        "InterPodAffinity",
+        "NodeDeclaredFeatures",
+        "NodePorts",
+        "NodeResourcesFit",
+        "PodTopologySpread",
+        "VolumeBinding",
+        "VolumeRestrictions",
     ),
     ("score", "preScore"): ("InterPodAffinity", "PodTopologySpread", "TaintToleration"),
-}  # fmt: skip
+}
 
 
 def plugins_at(

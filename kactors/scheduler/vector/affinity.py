@@ -187,8 +187,11 @@ class AffinityCounts:
 
 #: Why a node will not do, by number.
 OBJECTIONS: Final = (
-    None, InterPodAffinity.AFFINITY, InterPodAffinity.ANTI_AFFINITY, InterPodAffinity.EXISTING,
-)  # fmt: skip
+    None,
+    InterPodAffinity.AFFINITY,
+    InterPodAffinity.ANTI_AFFINITY,
+    InterPodAffinity.EXISTING,
+)
 
 
 class AffinityPlan:

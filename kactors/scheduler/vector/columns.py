@@ -160,8 +160,14 @@ class Columns:
             for name, (allocatable, requested) in self._scalars.items():
                 allocatable[row] = has.scalars.get(name, 0)
                 requested[row] = node.scalars.get(name, 0)
-            amounts = (has.cpu_milli, has.memory_bytes, has.ephemeral_bytes, node.cpu_milli,
-                       node.memory_bytes, node.scored_memory_bytes)  # fmt: skip
+            amounts = (
+                has.cpu_milli,
+                has.memory_bytes,
+                has.ephemeral_bytes,
+                node.cpu_milli,
+                node.memory_bytes,
+                node.scored_memory_bytes,
+            )
             if max(*amounts, *has.scalars.values()) >= AMOUNT_MAX:
                 self.exact = False
         if len(chosen) == 1:

@@ -49,8 +49,12 @@ from kactors.scheduler.vector.volumes import Attachments, volume_places
 
 #: Plugins whose filter most pods skip.
 DEMANDING: Final = (
-    DynamicResources, NodeVolumeLimits, VolumeBinding, VolumeRestrictions, VolumeZone,
-)  # fmt: skip
+    DynamicResources,
+    NodeVolumeLimits,
+    VolumeBinding,
+    VolumeRestrictions,
+    VolumeZone,
+)
 Demand = tuple[FilterPlugin, RowAnswers]
 
 

@@ -9,8 +9,11 @@ def shown(value: object) -> str:
     """Return a message as Python code, without default values."""
     cls = type(value)
     if attrs.has(cls):
-        fields = [(field.name, getattr(value, field.name)) for field in attrs.fields(cls)
-                  if getattr(value, field.name) != field.default]  # fmt: skip
+        fields = [
+            (field.name, getattr(value, field.name))
+            for field in attrs.fields(cls)
+            if getattr(value, field.name) != field.default
+        ]
     elif isinstance(value, tuple) and hasattr(value, "_asdict"):
         fields = list(value._asdict().items())
     elif isinstance(value, (list, tuple)):

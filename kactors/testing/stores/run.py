@@ -213,12 +213,20 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         limits += (*checked.limits, *self._limits(clients.methods, has_exits=bool(exits)))
         operations = (*store.operations, "cas") if "cas" in clients.methods else store.operations
         return StoreOutcome(
-            schedule, violation, kind, symptom=symptom, further=further,
+            schedule,
+            violation,
+            kind,
+            symptom=symptom,
+            further=further,
             answered=sum(operation.return_ns is not None for operation in history),
             unknown=sum(operation.unknown for operation in history),
-            history=history, logs=logs, faults=faults, limits=limits,
+            history=history,
+            logs=logs,
+            faults=faults,
+            limits=limits,
             kinds={finding.id: other for other, _, finding in violations},
-            undecided=checked.undecided, probes=dict.fromkeys(probes, 1),
+            undecided=checked.undecided,
+            probes=dict.fromkeys(probes, 1),
             untested=tuple(name for name in operations if not clients.succeeded[name]),
             acknowledged=len(writes),
             served=sum(
@@ -230,7 +238,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             methods=frozenset(clients.methods),
             lost_files={name: tuple(disk.lost_files) for name, disk in running_store.disks.items()},
             hung_writes=tuple(running_store.hung_writes),
-        )  # fmt: skip
+        )
 
     def _violations(
         self,

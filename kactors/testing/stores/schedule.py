@@ -201,10 +201,19 @@ class Schedule:
                 "the replay file needs a whole number as seed, 1 to 100 clients, and seconds"
             )
         return cls(
-            seed, plan, clients, seconds, open_loop=bool(body.get("open_loop")), steps=steps,
-            idle_from=idle_from, late_reads=late_reads, processors=processors, timing=timing,
-            accepted=accepted, **settings,
-        )  # fmt: skip
+            seed,
+            plan,
+            clients,
+            seconds,
+            open_loop=bool(body.get("open_loop")),
+            steps=steps,
+            idle_from=idle_from,
+            late_reads=late_reads,
+            processors=processors,
+            timing=timing,
+            accepted=accepted,
+            **settings,
+        )
 
 
 def _workload_from_json(body: Any) -> dict[str, Any]:

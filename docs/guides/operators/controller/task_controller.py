@@ -28,6 +28,10 @@ class TaskController(Controller):
         template = {"spec": {"containers": [container], "restartPolicy": "Never"}}
         metadata = {"generateName": f"{name}-", "namespace": namespace, "labels": {"task": name}}
         await self.client.resource("jobs").create(
-            {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata,
-             "spec": {"template": template}}
-        )  # fmt: skip
+            {
+                "apiVersion": "batch/v1",
+                "kind": "Job",
+                "metadata": metadata,
+                "spec": {"template": template},
+            }
+        )

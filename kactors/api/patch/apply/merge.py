@@ -105,8 +105,12 @@ def _without_fields(shape: Shape, value: Any, gone: Mapping[str, Any], nulls: bo
     return value
 
 
-_GO_TYPES: Final = {bool: "bool", str: "string", list: "[]interface {}",
-                    dict: "map[string]interface {}"}  # fmt: skip
+_GO_TYPES: Final = {
+    bool: "bool",
+    str: "string",
+    list: "[]interface {}",
+    dict: "map[string]interface {}",
+}
 
 
 def check_declared(shape: Shape, config: Object) -> None:

@@ -94,9 +94,12 @@ class Api:
         try:
             for tries in range(1, _TRIES + 1):
                 response = await client.request(
-                    method, self._endpoint.prefix + path, headers=headers, body=data,
+                    method,
+                    self._endpoint.prefix + path,
+                    headers=headers,
+                    body=data,
                     timeout=_TIMEOUT_SECONDS,
-                )  # fmt: skip
+                )
                 if response.status != HTTPStatus.TOO_MANY_REQUESTS:
                     break
                 await sleep(tries * _PAUSE_SECONDS)

@@ -77,11 +77,21 @@ def own_control_plane(data: Path, masters: int, *, with_scheduler: bool) -> Iter
         BenchError: it does not become ready.
     """
     command = [
-        sys.executable, "-m", "kactors", "up", "--data", str(data), "--masters", str(masters),
-        "--nodes", "0", "--without", "kube-controller-manager",
+        sys.executable,
+        "-m",
+        "kactors",
+        "up",
+        "--data",
+        str(data),
+        "--masters",
+        str(masters),
+        "--nodes",
+        "0",
+        "--without",
+        "kube-controller-manager",
         *(() if with_scheduler else ("--without", "kube-scheduler")),
         *(f"--set=client.{limit}={REQUESTS_PER_SECOND}" for limit in ("qps", "burst")),
-    ]  # fmt: skip
+    ]
     with _running(command, data.with_suffix(".log")) as child:
         deadline = time.monotonic() + _START_SECONDS
         while f"\n{READY_AFTER}" not in child.output:

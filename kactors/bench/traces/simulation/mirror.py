@@ -206,9 +206,12 @@ class Mirror:
     async def _patch(self, obj: Object, patch: Object, subresource: str = "") -> None:
         with suppress(NotFound):  # such as a pod that the scheduler has evicted meanwhile
             await self._resource(obj).patch(
-                name_of(obj), patch, namespace_of(obj), content_type=MERGE_PATCH,
+                name_of(obj),
+                patch,
+                namespace_of(obj),
+                content_type=MERGE_PATCH,
                 subresource=subresource,
-            )  # fmt: skip
+            )
 
     async def _delete(self, obj: Object) -> None:
         self._existing.discard((obj["kind"], key_of(obj)))

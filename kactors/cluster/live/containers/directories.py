@@ -60,8 +60,15 @@ class Mounts:
     _written: dict[str, Mapping[str, bytes]] = attrs.field(factory=dict)
 
     @classmethod
-    def of(cls, pod: Object, container: Object, contents: Mapping[str, VolumeDir], own: Path,
-           claims_root: Path, variables: Mapping[str, str] | None = None) -> "Mounts":  # fmt: skip
+    def of(
+        cls,
+        pod: Object,
+        container: Object,
+        contents: Mapping[str, VolumeDir],
+        own: Path,
+        claims_root: Path,
+        variables: Mapping[str, str] | None = None,
+    ) -> "Mounts":
         """Return the mounts of a container.
 
         Args:

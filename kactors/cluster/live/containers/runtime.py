@@ -300,9 +300,7 @@ class ProcessRuntime(SimulatedRuntime):
         seen = Mounts.of(pod, container, mounts, own, self._claims_root, environment or {})
         seen.refresh()
         seen = seen.with_file(container.get("terminationMessagePath"), message.file)
-        ports = container.get("ports") or (
-            [{"containerPort": image.port}] if image.port else []
-        )  # fmt: skip
+        ports = container.get("ports") or ([{"containerPort": image.port}] if image.port else [])
         ip = loopback_of(sandbox.ip)
         variables = self._variables(pod, image, home, ip, ports, environment or {}, seen)
         # The file of images overrides the variables of Services, but not the container's own.
@@ -486,9 +484,13 @@ def processes(data: DataDirectory, images: Path) -> Callable[[str], MakeRuntime]
 
     def way_in(namespace: str, token: Path) -> str:
         return kubeconfig(
-            servers, authority, "", user="service-account", namespace=namespace,
+            servers,
+            authority,
+            "",
+            user="service-account",
+            namespace=namespace,
             token_file=str(token),
-        )  # fmt: skip
+        )
 
     def runtime_of(node: str) -> MakeRuntime:
         def make_runtime(host: Host, node_ip: str, services: ServiceTable) -> SimulatedRuntime:

@@ -20,7 +20,7 @@ from kactors.cluster.live.cri.resources import (
     oom_score,
     overhead_resources,
     sandbox_resources,
-)  # fmt: skip
+)
 from kactors.cluster.live.cri.security import container_security, sandbox_security
 from kactors.cluster.live.cri.volumes import PodVolumes
 from kactors.node.dns.pod_files import dns_config, hostname_of, hosts_file

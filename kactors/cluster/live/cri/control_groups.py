@@ -24,7 +24,7 @@ from kactors.cluster.live.cri.resources import (
     Controls,
     cpu_quota,
     cpu_shares,
-)  # fmt: skip
+)
 
 ROOT: Final = Path("/sys/fs/cgroup")
 KERNEL_LOG: Final = Path("/dev/kmsg")

@@ -38,8 +38,11 @@ def names_in(archive: Path) -> set[str] | None:
     with suppress(OSError, tarfile.TarError, ValueError, KeyError), tarfile.open(archive) as files:
         listed = files.getnames()
         if "manifest.json" in listed:
-            names = [name for manifest in json.loads(_read_member(files, "manifest.json"))
-                     for name in manifest.get("RepoTags") or ()]  # fmt: skip
+            names = [
+                name
+                for manifest in json.loads(_read_member(files, "manifest.json"))
+                for name in manifest.get("RepoTags") or ()
+            ]
         else:
             names = [
                 manifest["annotations"][_NAMES[0]]
@@ -355,22 +358,25 @@ def write_image(
         "User": user,
         "WorkingDir": directory,
     }
-    config = json.dumps({
-        "architecture": platforms.architecture(),
-        "os": "linux",
-        "config": settings,
-        "rootfs": {"type": "layers", "diff_ids": [f"sha256:{digest}"]},
-        "history": [{"created_by": "kactors"}],
-    }).encode()  # fmt: skip
+    config = json.dumps(
+        {
+            "architecture": platforms.architecture(),
+            "os": "linux",
+            "config": settings,
+            "rootfs": {"type": "layers", "diff_ids": [f"sha256:{digest}"]},
+            "history": [{"created_by": "kactors"}],
+        }
+    ).encode()
     config_name = f"{hashlib.sha256(config).hexdigest()}.json"
     layer_name = f"{digest}/layer.tar"
     manifest = [{"Config": config_name, "RepoTags": list(names), "Layers": [layer_name]}]
     fresh = archive.with_name(f"{archive.name}.new")
     with tarfile.open(fresh, "w") as whole:
         for name, data in (
-            ("manifest.json", json.dumps(manifest).encode()), (config_name, config),
+            ("manifest.json", json.dumps(manifest).encode()),
+            (config_name, config),
             (layer_name, layer),
-        ):  # fmt: skip
+        ):
             entry = tarfile.TarInfo(name)
             entry.size = len(data)
             whole.addfile(entry, io.BytesIO(data))
@@ -396,7 +402,10 @@ def busybox_image(
     ).stdout.split()
     links = {f"bin/{applet}": "busybox" for applet in listed if applet != "busybox"}
     whole = {
-        "bin/busybox": Path(program), "etc/passwd": _USERS, "etc/group": _GROUPS, **(files or {}),
-    }  # fmt: skip
+        "bin/busybox": Path(program),
+        "etc/passwd": _USERS,
+        "etc/group": _GROUPS,
+        **(files or {}),
+    }
     names = [name] if isinstance(name, str) else name
     write_image(archive, names, whole, links=links, command=command)

@@ -82,9 +82,12 @@ class NodeFilesystem:
         """
         around = ("nsenter", f"--target={self.pid}", "--mount", "--") if self.pid else ()
         done = await trio.run_process(
-            [*around, *words], capture_stdout=True, capture_stderr=True, check=False,
+            [*around, *words],
+            capture_stdout=True,
+            capture_stderr=True,
+            check=False,
             stdin=subprocess.DEVNULL,
-        )  # fmt: skip
+        )
         if done.returncode:
             error_text = done.stderr.decode(errors="replace").strip()
             raise CommandFailed(f"{words[0]} has ended with {done.returncode}: {error_text}")

@@ -69,9 +69,12 @@ class Prober:
     ) -> str:
         try:
             answer = await self.client.call(
-                "ExecSync", container_id=container_id, cmd=command, timeout=max(1, round(seconds)),
+                "ExecSync",
+                container_id=container_id,
+                cmd=command,
+                timeout=max(1, round(seconds)),
                 seconds=seconds + 5.0,
-            )  # fmt: skip
+            )
         except GrpcError as problem:
             if problem.code is StatusCode.DEADLINE_EXCEEDED or "timed out" in str(problem):
                 return describe_timeout(command, seconds)

@@ -122,8 +122,11 @@ def _huge_pages(limits: Object, sizes: Iterable[int]) -> Iterable[dict[str, Any]
 
     Source: ``GetHugepageLimitsFromResources``.
     """
-    asked = {value(name.removeprefix(_PAGES)): value(amount)
-             for name, amount in limits.items() if name.startswith(_PAGES)}  # fmt: skip
+    asked = {
+        value(name.removeprefix(_PAGES)): value(amount)
+        for name, amount in limits.items()
+        if name.startswith(_PAGES)
+    }
     for size in sizes:
         unit, bits = next(candidate for candidate in _UNITS if size >> candidate[1])
         yield {"page_size": f"{size >> bits}{unit}", "limit": asked.get(size, 0)}
@@ -135,9 +138,12 @@ def sandbox_resources(pod: Object, controls: Controls) -> dict[str, Any]:
     requests, limits = (total_quantities(spec, part) for part in ("requests", "limits"))
     cpu, most, memory = (
         0 if quantity is None else quantity.nanos // unit
-        for quantity, unit in ((requests.get("cpu"), 10**6), (limits.get("cpu"), 10**6),
-                            (limits.get("memory"), 10**9))
-    )  # fmt: skip
+        for quantity, unit in (
+            (requests.get("cpu"), 10**6),
+            (limits.get("cpu"), 10**6),
+            (limits.get("memory"), 10**9),
+        )
+    )
     request = cpu if "cpu" in requests else None
     return _resources(request, most, memory, unified=controls.unified)
 

@@ -107,10 +107,15 @@ class CriRuntime(SimulatedRuntime):
         )
         apparmor = without_apparmor(own_runtime=bool(filesystem.cgroup))
         self._follower = Follower(
-            host, client, self._table, self._image_table, self._volumes, self._notify_pod_changed,
+            host,
+            client,
+            self._table,
+            self._image_table,
+            self._volumes,
+            self._notify_pod_changed,
             self.remove_container,
             attrs.evolve(NO_FEATURES, without_apparmor=apparmor),
-        )  # fmt: skip
+        )
         self.node_info = self._follower.info
         # The node is registered with this label before containerd has told the rest.
         self._follower.info["architecture"] = platforms.architecture()
@@ -421,6 +426,9 @@ def host_ports(
                 at = port.get("hostIP") or ""
                 if not at or family_of(at) == family_of(ip):
                     yield HostPort(
-                        port["hostPort"], port.get("protocol") or "TCP",
-                        "" if at in _ALL_ADDRESSES else at, ip, port["containerPort"],
-                    )  # fmt: skip
+                        port["hostPort"],
+                        port.get("protocol") or "TCP",
+                        "" if at in _ALL_ADDRESSES else at,
+                        ip,
+                        port["containerPort"],
+                    )

@@ -26,7 +26,7 @@ from kactors.node.runtime.cri import (
     ContainerUser,
     RuntimeFeatures,
     SandboxStatus,
-)  # fmt: skip
+)
 from kactors.runtime.live import LiveHost
 from kactors.transport.grpc import GrpcError, StatusCode
 

@@ -212,13 +212,15 @@ class PodVolumes:
                     self.filesystem.seen(path), part, mount["name"], container["name"]
                 )
                 path = f"{path}/{inside}".rstrip("/")
-            mounts.append({
-                "container_path": _as_absolute(mount["mountPath"]),
-                "host_path": path,
-                "readonly": is_read_only(mount, volume),
-                "propagation": _PROPAGATION.get(mount.get("mountPropagation") or "", 0),
-                "recursive_read_only": recursive_read_only(mount, supported=recursive),
-            })  # fmt: skip
+            mounts.append(
+                {
+                    "container_path": _as_absolute(mount["mountPath"]),
+                    "host_path": path,
+                    "readonly": is_read_only(mount, volume),
+                    "propagation": _PROPAGATION.get(mount.get("mountPropagation") or "", 0),
+                    "recursive_read_only": recursive_read_only(mount, supported=recursive),
+                }
+            )
         return mounts
 
     async def devices(self, pod: Object, container: Object) -> list[dict[str, Any]]:
@@ -239,11 +241,13 @@ class PodVolumes:
                 )
                 raise ContainerNotStarted("CreateContainerConfigError", text)
             await self._devices.prepare(source)  # an earlier life of the kubelet may have begun
-            devices.append({
-                "container_path": device["devicePath"],
-                "host_path": self._devices.device(source),
-                "permissions": "r" if field(volume, _CLAIM, "readOnly") else "mrw",
-            })  # fmt: skip
+            devices.append(
+                {
+                    "container_path": device["devicePath"],
+                    "host_path": self._devices.device(source),
+                    "permissions": "r" if field(volume, _CLAIM, "readOnly") else "mrw",
+                }
+            )
         return devices
 
     def sizes(self) -> dict[str, dict[str, int]]:

@@ -49,8 +49,15 @@ _GUEST_SECONDS: Final = 2.0
 _LOOK_SECONDS: Final = 0.02
 _OF_MASTER: Final = ("unshare", "--net")
 _OF_NODE: Final = (
-    "unshare", "--net", "--uts", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
-)  # fmt: skip
+    "unshare",
+    "--net",
+    "--uts",
+    "--mount",
+    "--pid",
+    "--fork",
+    "--kill-child",
+    "--mount-proc",
+)
 _GROUPS: Final = Path("/sys/fs/cgroup")
 
 

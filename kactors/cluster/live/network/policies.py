@@ -200,9 +200,11 @@ class _PolicyRuleWriter:
             chosen = LabelSelector.from_object(pod_selector or {})
             for pod in self.pods:
                 name = namespace_of(pod)
-                near = name == namespace_of(policy) if spaces is None else spaces.matches(
-                    self.namespace_labels(name)
-                )  # fmt: skip
+                near = (
+                    name == namespace_of(policy)
+                    if spaces is None
+                    else spaces.matches(self.namespace_labels(name))
+                )
                 if near and chosen.matches(labels_of(pod)):
                     yield pod
 

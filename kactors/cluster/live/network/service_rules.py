@@ -285,8 +285,11 @@ def _permanent_chains(writer: _ServiceRuleWriter) -> dict[str, list[str]]:
         *writer.host_ports(),
     ]
     ranges = [cidr for cidr in writer.node.services if family_of(cidr) == writer.family]
-    spared = [f"{ip} daddr {address} return" for address in writer.node.own
-              if family_of(address) == writer.family]  # fmt: skip
+    spared = [
+        f"{ip} daddr {address} return"
+        for address in writer.node.own
+        if family_of(address) == writer.family
+    ]
     refused = [
         "ct state established,related return",
         f"{ip} daddr . meta l4proto . th dport vmap @refused",

@@ -78,9 +78,15 @@ class Change:
         """Return a wrong assumption of an object in the new release."""
         label = next((w.label for w in self.new.workloads if w.manifest is subject), "")
         diagnosis = Diagnosis(
-            Severity.BROKEN, cause, title, self.new.custom.source_of(subject),
-            workload=label, effect=effect, remedy=remedy, detail=detail,
-        )  # fmt: skip
+            Severity.BROKEN,
+            cause,
+            title,
+            self.new.custom.source_of(subject),
+            workload=label,
+            effect=effect,
+            remedy=remedy,
+            detail=detail,
+        )
         return NewAssumption(title, diagnosis)
 
 

@@ -27,9 +27,12 @@ from kactors.resilience.terms import Cause, Diagnosis, Severity
 #: Advice with these causes is a contradiction within a release. An author may have made up for one
 #: that has always been there, but the old release shows that nothing makes up for a new one.
 _CONTRADICTIONS: Final = (
-    Cause.AUTOSCALER_IDLE, Cause.LOOPBACK, Cause.PERMISSIONS, Cause.POLICY_BLOCKS,
+    Cause.AUTOSCALER_IDLE,
+    Cause.LOOPBACK,
+    Cause.PERMISSIONS,
+    Cause.POLICY_BLOCKS,
     Cause.PORT_CONFLICT,
-)  # fmt: skip
+)
 
 
 def new_assumptions(installation: Installation) -> list[NewAssumption]:
@@ -38,8 +41,12 @@ def new_assumptions(installation: Installation) -> list[NewAssumption]:
         return []
     change = Change(installation)
     finders: list[Callable[[Change], Iterable[NewAssumption]]] = [
-        assumed_objects, lost_selections, lost_backends, lost_addresses, assumed_programs,
-    ]  # fmt: skip
+        assumed_objects,
+        lost_selections,
+        lost_backends,
+        lost_addresses,
+        assumed_programs,
+    ]
     if not installation.cluster.is_given:  # otherwise the run shows whether the nodes suit it
         finders.append(assumed_nodes)
     by_text = {found.text: found for finder in finders for found in finder(change)}
@@ -78,10 +85,13 @@ def _unplaced(trial: Trial) -> Iterator[Diagnosis]:
         # The pods that an affinity asks for may run outside of the release.
         if lacks_node and not field(workload.spec, "affinity", "podAffinity", REQUIRED):
             yield Diagnosis(
-                Severity.BROKEN, Cause.DOES_NOT_START, f"no node suits {label} any more",
-                workload.manifest, workload=label,
+                Severity.BROKEN,
+                Cause.DOES_NOT_START,
+                f"no node suits {label} any more",
+                workload.manifest,
+                workload=label,
                 remedy="relax the selectors, affinities or spread constraints that have changed",
-            )  # fmt: skip
+            )
 
 
 def _place_of(diagnosis: Diagnosis) -> tuple[object, ...]:

@@ -122,11 +122,15 @@ class Neighbourhood:
             subject = f"the {'port' if kind == 'Service' else 'key'} {part} of " * bool(part)
             title = f"{title_of(holder)} needs {subject}{kind} {target}{clause}"
             diagnoses[title] = Diagnosis(
-                Severity.BROKEN, cause, title, holder,
+                Severity.BROKEN,
+                cause,
+                title,
+                holder,
                 workload=next((w.label for w in workloads if w.manifest is holder), ""),
-                effect="the reference leads nowhere", detail=f"{kind}/{target} {part}".strip(),
+                effect="the reference leads nowhere",
+                detail=f"{kind}/{target} {part}".strip(),
                 remedy=remedy,
-            )  # fmt: skip
+            )
         return tuple(diagnoses.values())
 
     def _lost(self, name: str) -> Iterator[tuple[_Use, str, str]]:

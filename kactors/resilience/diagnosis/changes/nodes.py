@@ -32,9 +32,13 @@ _FIXED_VALUES: Final = {
     ),
 }
 _WELL_KNOWN: Final = (
-    *_FIXED_VALUES, HOSTNAME, ZONE, "topology.kubernetes.io/region",
-    "node.kubernetes.io/instance-type", "node-role.kubernetes.io/control-plane",
-)  # fmt: skip
+    *_FIXED_VALUES,
+    HOSTNAME,
+    ZONE,
+    "topology.kubernetes.io/region",
+    "node.kubernetes.io/instance-type",
+    "node-role.kubernetes.io/control-plane",
+)
 #: Only machines for special purposes offer more, in the units of `amounts_of`.
 _LARGEST_NODE: Final = {"cpu": 192_000, "memory": 2 << 40, "ephemeral-storage": 64 << 40}
 #: An amount that changes by this factor has another unit, as from ``500m`` to ``500``.
@@ -163,12 +167,14 @@ def _of_resources(
         is_small = 0 < amount < _USUAL_LIMITS.get(name, 0)
         if is_small and amount <= amounts_of(old).get(name, 0) / _OTHER_UNIT:
             yield change.mistake(
-                Cause.CONTAINER_CONFIG, owner.manifest,
+                Cause.CONTAINER_CONFIG,
+                owner.manifest,
                 f"container {after['name']} of {owner.label} now has a {name} limit of "
                 f"{new[name]}, where it had {old[name]}",
-                effect="the program cannot work with so little", remedy="correct the unit",
+                effect="the program cannot work with so little",
+                remedy="correct the unit",
                 detail=f"{after['name']}/{name}",
-            )  # fmt: skip
+            )
 
 
 def _lost_tolerations(change: Change, old: Workload, new: Workload) -> Iterator[NewAssumption]:
@@ -194,6 +200,10 @@ def _unschedulable(
     change: Change, owner: Workload, need: str, remedy: str, detail: str
 ) -> NewAssumption:
     return change.mistake(
-        Cause.DOES_NOT_START, owner.manifest, f"{owner.label} needs {need}",
-        effect="its pods stay pending", remedy=remedy, detail=detail,
-    )  # fmt: skip
+        Cause.DOES_NOT_START,
+        owner.manifest,
+        f"{owner.label} needs {need}",
+        effect="its pods stay pending",
+        remedy=remedy,
+        detail=detail,
+    )

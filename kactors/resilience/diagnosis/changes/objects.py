@@ -204,10 +204,13 @@ def _of_object(
             yield NewAssumption(f"{kind} {name} exists, although the release lacks it")
         return
     yield change.mistake(
-        cause_of(reference), holder, f"{title_of(holder)} now refers to {kind} {name}, {why}",
+        cause_of(reference),
+        holder,
+        f"{title_of(holder)} now refers to {kind} {name}, {why}",
         effect="no pod starts" if reference.is_need else "the reference leads nowhere",
-        remedy=remedy, detail=f"{kind}/{name}",
-    )  # fmt: skip
+        remedy=remedy,
+        detail=f"{kind}/{name}",
+    )
 
 
 def _meant_object(change: Change, old: Side, new: Side, reference: Reference) -> Identity | None:
@@ -257,7 +260,10 @@ def _of_keys(change: Change, old: Side, new: Side, reference: Reference) -> Iter
                 yield NewAssumption(f"{kind} {name}, which the release lacks, has the key {key}")
             continue
         yield change.mistake(
-            Cause.CONTAINER_CONFIG, holder,
+            Cause.CONTAINER_CONFIG,
+            holder,
             f"{title_of(holder)} now needs the key {key} of {kind} {name}, {why}",
-            effect="its pods do not get that setting", remedy=remedy, detail=f"{name}/{key}",
-        )  # fmt: skip
+            effect="its pods do not get that setting",
+            remedy=remedy,
+            detail=f"{name}/{key}",
+        )

@@ -93,11 +93,13 @@ def assumed_programs(change: Change) -> Iterator[NewAssumption]:
             was, image = repository_of(before), repository_of(after)
             if is_typo(image, was) and not _is_other_registry(image, was):
                 yield change.mistake(
-                    Cause.DOES_NOT_START, workload.manifest,
+                    Cause.DOES_NOT_START,
+                    workload.manifest,
                     f"{new.name} now has the image {image}, where it had {was}",
-                    effect="the image cannot be pulled", remedy=f"use the image {was}",
+                    effect="the image cannot be pulled",
+                    remedy=f"use the image {was}",
                     detail=after["name"],
-                )  # fmt: skip
+                )
             elif image.rpartition("/")[2] == was.rpartition("/")[2]:  # a mirror has the same one
                 yield from _of_ports(change, old, new)
                 yield from _moved_listeners(change, old, new)
@@ -138,10 +140,13 @@ def _of_ports(change: Change, old: _Program, new: _Program) -> Iterator[NewAssum
             why = "it did not listen there, and no setting tells it to"
         right = former or min(known)
         yield change.mistake(
-            cause, subject, f"{caller} now calls {new.name} at the port {number}, but {why}",
-            effect="these calls fail", detail=f"{new.container['name']}/{number}",
+            cause,
+            subject,
+            f"{caller} now calls {new.name} at the port {number}, but {why}",
+            effect="these calls fail",
+            detail=f"{new.container['name']}/{number}",
             remedy=f"use the port {right}, or give the new one to the program in its settings",
-        )  # fmt: skip
+        )
 
 
 def _may_listen(old: _Program, new: _Program, call: _Call, *, is_moved: bool) -> bool:
@@ -169,12 +174,14 @@ def _moved_listeners(change: Change, old: _Program, new: _Program) -> Iterator[N
                 yield NewAssumption(f"{new.name} still listens on the port {number}")
                 continue
             yield change.mistake(
-                Cause.TARGET_PORT, new.workload.manifest,
+                Cause.TARGET_PORT,
+                new.workload.manifest,
                 f"a setting moves {new.name} from the port {number} to {moved[1]}, but "
                 "a probe or a Service still calls the old one",
-                effect="these calls fail", detail=new.container["name"],
+                effect="these calls fail",
+                detail=new.container["name"],
                 remedy="change the port in the container, its probes and its Services, too",
-            )  # fmt: skip
+            )
 
 
 def _is_about_itself(setting: str, program: _Program) -> bool:
@@ -209,9 +216,13 @@ def _of_probes(change: Change, old: _Program, new: _Program) -> Iterator[NewAssu
                 yield NewAssumption(f"{new.name} answers {after['scheme']} requests for {path}")
             continue
         yield change.mistake(
-            cause, new.workload.manifest, f"the {kind} in {new.name} now {what}",
-            effect="the probe fails", remedy=remedy, detail=f"{new.container['name']}/{kind}",
-        )  # fmt: skip
+            cause,
+            new.workload.manifest,
+            f"the {kind} in {new.name} now {what}",
+            effect="the probe fails",
+            remedy=remedy,
+            detail=f"{new.container['name']}/{kind}",
+        )
 
 
 def _path_of(request: Object | None) -> str:
@@ -229,12 +240,14 @@ def _of_start(change: Change, old: _Program, new: _Program) -> Iterator[NewAssum
         yield NewAssumption(f"{new.name} starts within {allowed_s:g} s")
         return
     yield change.mistake(
-        Cause.KILLED_AT_START, new.workload.manifest,
+        Cause.KILLED_AT_START,
+        new.workload.manifest,
         f"a probe now kills {new.name} after {allowed_s:g} s, but its readinessProbe expects a "
         f"start of {expected_s} s",
-        effect="a start that takes so long never ends", detail=new.container["name"],
+        effect="a start that takes so long never ends",
+        detail=new.container["name"],
         remedy="delay the liveness probe, or add a startup probe",
-    )  # fmt: skip
+    )
 
 
 def _lost_variables(change: Change, old: _Program, new: _Program) -> Iterator[NewAssumption]:
@@ -244,11 +257,13 @@ def _lost_variables(change: Change, old: _Program, new: _Program) -> Iterator[Ne
     for name, is_defined in _expansions(new.container).items():
         if before.get(name) and not is_defined:
             yield change.mistake(
-                Cause.CONTAINER_CONFIG, new.workload.manifest,
+                Cause.CONTAINER_CONFIG,
+                new.workload.manifest,
                 f"{new.name} still uses $({name}), but no longer defines that variable before",
-                effect="the program gets the text as it is", remedy=f"define {name} before its use",
+                effect="the program gets the text as it is",
+                remedy=f"define {name} before its use",
                 detail=f"{new.container['name']}/{name}",
-            )  # fmt: skip
+            )
 
 
 def _expansions(container: Object) -> dict[str, bool]:

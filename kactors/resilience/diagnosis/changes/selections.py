@@ -44,12 +44,14 @@ def lost_selections(change: Change) -> Iterator[NewAssumption]:
             )
             if lost:
                 yield change.mistake(
-                    _CAUSES.get(holder["kind"], Cause.AFFINITY), holder,
+                    _CAUSES.get(holder["kind"], Cause.AFFINITY),
+                    holder,
                     f"{place} of {title_of(holder)} selected the pods of {lost[0]}, and now "
                     "selects none",
-                    effect="it no longer applies to these pods", detail=place,
+                    effect="it no longer applies to these pods",
+                    detail=place,
                     remedy="make the selector and the labels of the pods agree",
-                )  # fmt: skip
+                )
 
 
 def _selectors_in(obj: Object) -> dict[str, list[Object]]:
@@ -102,12 +104,14 @@ def lost_backends(change: Change) -> Iterator[NewAssumption]:
         was_reached = (identity_of(backend.caller), backend.name) in reached
         if is_certain and was_reached and ports and not any(map(backend.fits, ports)):
             yield change.mistake(
-                Cause.BACKEND, backend.caller,
+                Cause.BACKEND,
+                backend.caller,
                 f"{title_of(backend.caller)} now sends calls to the port {backend.port} of Service "
                 f"{backend.name}, which has only {listed(str(port['port']) for port in ports)}",
-                effect="these calls fail", detail=f"{backend.name} {backend.port}",
+                effect="these calls fail",
+                detail=f"{backend.name} {backend.port}",
                 remedy="make the ports of the route and the Service agree",
-            )  # fmt: skip
+            )
 
 
 def _ports_of(release: Release, backend: Backend) -> list[Object]:
@@ -139,12 +143,14 @@ def lost_addresses(change: Change) -> Iterator[NewAssumption]:
             else:
                 continue
             yield change.mistake(
-                Cause.ADDRESS, caller.manifest,
+                Cause.ADDRESS,
+                caller.manifest,
                 f"the settings of {caller.label} named Service {name} at the port {called[0]}, "
                 f"and {why}",
-                effect="these connections fail", detail=name,
+                effect="these connections fail",
+                detail=name,
                 remedy="make the address and the Service agree",
-            )  # fmt: skip
+            )
 
 
 def is_proxied(service: Object) -> bool:

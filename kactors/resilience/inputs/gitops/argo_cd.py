@@ -181,9 +181,11 @@ def _render_chart(
         text = values_in(locate(parameter.required("path")))
         space.set_string(parameter.required("name"), text, values, settings)
     options = ChartOptions(
-        settings=settings, release=helm.text("releaseName") or application.name,
-        namespace=helm.text("namespace"), definitions=helm.texts("apiVersions"),
-    )  # fmt: skip
+        settings=settings,
+        release=helm.text("releaseName") or application.name,
+        namespace=helm.text("namespace"),
+        definitions=helm.texts("apiVersions"),
+    )
     with_crds = not helm.get("skipCrds", bool)
     return space.render(prepared(space, chart), values, options, with_crds=with_crds)
 

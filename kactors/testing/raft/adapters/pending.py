@@ -14,9 +14,16 @@ from kactors.testing.raft.errors import HarnessError, StepCrash
 
 #: Exceptions that end a coroutine without being meant for its client.
 NO_ANSWERS: Final = (
-    StepCrash, HarnessError, EndlessLoop, ArithmeticError, AssertionError, AttributeError,
-    LookupError, NameError, TypeError,
-)  # fmt: skip
+    StepCrash,
+    HarnessError,
+    EndlessLoop,
+    ArithmeticError,
+    AssertionError,
+    AttributeError,
+    LookupError,
+    NameError,
+    TypeError,
+)
 
 
 def is_future(value: Any) -> bool:

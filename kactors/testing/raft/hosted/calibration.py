@@ -280,14 +280,21 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
                 raise BadGlue(f"STATE[{part!r}] cannot be read: {world.problems.get(part)}")
         implementation.libraries.learn_from(process.core.program for process in world.running)
         return Survey(
-            _layout_of(world.samples, latest), members, start_ns // _MS, leader_ns // _MS,
-            answers=world.clients.acknowledged > 0, reads=world.glue.read is not None,
+            _layout_of(world.samples, latest),
+            members,
+            start_ns // _MS,
+            leader_ns // _MS,
+            answers=world.clients.acknowledged > 0,
+            reads=world.glue.read is not None,
             saves=bool(world.written()),
-            timeout=world.glue.election_timeout, sends_messages=world.network.sent > 0,
+            timeout=world.glue.election_timeout,
+            sends_messages=world.network.sent > 0,
             tolerated=tuple(world.refusals),
-            errors=world.causes(), shadowed=world.glue.shadowed(),
-            uses_peers=world.glue.uses_peers(), leftovers=world.leftovers(),
-        )  # fmt: skip
+            errors=world.causes(),
+            shadowed=world.glue.shadowed(),
+            uses_peers=world.glue.uses_peers(),
+            leftovers=world.leftovers(),
+        )
 
 
 def _columns(samples: Sequence[Sample], part: str) -> dict[Path | None, list[Any]]:
@@ -373,10 +380,14 @@ def _layout_of(samples: Sequence[Sample], latest: Sequence[Sample]) -> Layout:
     # Lower offsets are those of compacted logs.
     first_offsets = [offset for offset in offsets if offset >= min(0, offsets[0] - 1)]
     return Layout(
-        paths, roles, no_vote, shape, commit_offset=min(first_offsets, default=0),
+        paths,
+        roles,
+        no_vote,
+        shape,
+        commit_offset=min(first_offsets, default=0),
         first_index=(first_value("first_index", None) or 0) if "first_index" in paths else 0,
         other_logs=tuple(other_logs),
-    )  # fmt: skip
+    )
 
 
 def _role_by_values(samples: Sequence[Sample], latest: Sequence[Sample]) -> dict[str, Path | None]:

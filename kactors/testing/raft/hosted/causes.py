@@ -25,9 +25,12 @@ if TYPE_CHECKING:
 #: The numbers of power failures, and of their files, for which an experiment is made.
 _FAILURES_MAX, _FILES_MAX = 2, 4
 _ABOUT_LOGS: Final = (
-    Invariant.COMMITTED_ON_QUORUM, Invariant.LEADER_COMPLETENESS, Invariant.STATE_MACHINE_SAFETY,
-    Invariant.LEADER_APPEND_ONLY, Guarantee.CONFIRMED_SURVIVES,
-)  # fmt: skip
+    Invariant.COMMITTED_ON_QUORUM,
+    Invariant.LEADER_COMPLETENESS,
+    Invariant.STATE_MACHINE_SAFETY,
+    Invariant.LEADER_APPEND_ONLY,
+    Guarantee.CONFIRMED_SURVIVES,
+)
 
 
 class Inquiry:
@@ -59,8 +62,11 @@ class Inquiry:
             return not outcome.unfinished
         member = violation.member
         return (other.invariant, other.place, other.member, experiment.stops.get(member)) != (
-            violation.invariant, violation.place, member, self._evidence.stops.get(member),
-        )  # fmt: skip
+            violation.invariant,
+            violation.place,
+            member,
+            self._evidence.stops.get(member),
+        )
 
     # Files
 

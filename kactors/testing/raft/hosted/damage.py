@@ -21,9 +21,11 @@ _FOREVER_MS: Final = 20_000
 #: What a lost promise is, or leads to, before it does any damage.
 _HARMLESS: Final = ("raft-violation:durability:*", "raft-violation:safety:vote-once")
 _DAMAGE: Final = (
-    Invariant.ELECTION_SAFETY, Invariant.LEADER_COMPLETENESS, Invariant.STATE_MACHINE_SAFETY,
+    Invariant.ELECTION_SAFETY,
+    Invariant.LEADER_COMPLETENESS,
+    Invariant.STATE_MACHINE_SAFETY,
     Invariant.LOG_MATCHING,
-)  # fmt: skip
+)
 
 
 def forgetful_election(members: int, seed: int, term_ms: int = 0) -> Schedule:

@@ -243,10 +243,13 @@ class HostedRaft(Adapter):
             damps_storms=True,
         )
         return attrs.evolve(
-            schedule, knobs=knobs, faults=faults, wind_down_ms=scaled(schedule.wind_down_ms),
+            schedule,
+            knobs=knobs,
+            faults=faults,
+            wind_down_ms=scaled(schedule.wind_down_ms),
             warm_up_ms=scaled(schedule.warm_up_ms) + max(0, self.start_ms - 2 * self.timeout_ms),
             timing="stalls",
-        )  # fmt: skip
+        )
 
     def diagnose(self, evidence: Evidence, outcome: RaftOutcome) -> tuple[str, str]:
         """Return the causes of a failure, and what it can lead to; either may be empty."""

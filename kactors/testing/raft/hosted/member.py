@@ -231,9 +231,14 @@ class Life:
         self.glue: Glue | None = None
         self.node: Any = None
         program: Any = make_program(
-            member.host, self._main, name="member", environment={}, restart_after=None, files={},
+            member.host,
+            self._main,
+            name="member",
+            environment={},
+            restart_after=None,
+            files={},
             own_modules=True,
-        )  # fmt: skip
+        )
         self.program, program.spares = program, self._world.spares[member.member]
 
     async def live(self) -> None:

@@ -107,9 +107,12 @@ def recover(world: "HostedWorld", calm: Calm) -> None:
 
     # With further writes, because some members pass on their commit index only with new entries.
     _wait(
-        world, Goal.CONVERGES, lambda: not behind(), write,
+        world,
+        Goal.CONVERGES,
+        lambda: not behind(),
+        write,
         lambda: f"{members_text(behind())} did not commit entry {highest}",
-    )  # fmt: skip
+    )
 
     def read(attempt: int) -> None:
         reads.extend(clients.read(one) for one in _asked(world, attempt) for _ in range(REGISTERS))

@@ -174,9 +174,15 @@ class Watch:
             self._check_vote(before, state)
         last = state.entry(state.last_index)
         view = MemberView(
-            state.role, state.term, world.candidates.get(state.vote or ""), commit,
-            state.dropped + 1, state.last_index, last.term if last else 0, tuple(world.processes),
-        )  # fmt: skip
+            state.role,
+            state.term,
+            world.candidates.get(state.vote or ""),
+            commit,
+            state.dropped + 1,
+            state.last_index,
+            last.term if last else 0,
+            tuple(world.processes),
+        )
         member.view = view
         self._tell_observer(view, is_new=is_new)
         if state.log[: len(before.log)] != before.log:

@@ -90,8 +90,9 @@ def command_of(entry: Any) -> bytes:
 
 
 _INITIAL: Final[Mapping[str, Any]] = {"term": 0, "vote": None, "log": ()}
-_KEYS: Final = {name: key for key, names in (("term", TERM), ("vote", VOTE), ("log", LOG))
-                for name in names}  # fmt: skip
+_KEYS: Final = {
+    name: key for key, names in (("term", TERM), ("vote", VOTE), ("log", LOG)) for name in names
+}
 
 
 def vote_of(vote: Any) -> int | None:

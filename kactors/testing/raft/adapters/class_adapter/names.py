@@ -33,13 +33,25 @@ METHODS: Final[Mapping[str, Names]] = {
 }  # fmt: skip
 #: The optional method for reads.
 READ: Final[Names] = (
-    "read", "client_read", "linearizable_read", "read_index", "query", "on_client_read",
+    "read",
+    "client_read",
+    "linearizable_read",
+    "read_index",
+    "query",
+    "on_client_read",
     "handle_client_read",
-)  # fmt: skip
+)
 REQUEST_ID: Final[Names] = (
-    "request_id", "req_id", "rid", "command_id", "client", "client_id", "client_address",
-    "client_addr", "reply_to",
-)  # fmt: skip
+    "request_id",
+    "req_id",
+    "rid",
+    "command_id",
+    "client",
+    "client_id",
+    "client_address",
+    "client_addr",
+    "reply_to",
+)
 _CALLBACK: Final[Names] = (
     "callback", "cb", "on_done", "done", "reply", "respond", "on_reply", "on_result", "on_commit",
     "on_committed", "on_complete", "resolve",
@@ -57,8 +69,12 @@ VOTE: Final[Names] = ("vote", "voted_for")
 COMMIT_INDEX: Final[Names] = ("commit_index", "commit", "committed", "committed_index")
 LOG: Final[Names] = ("log", "entries", "raft_log", "log_entries")
 ATTRIBUTES: Final[Mapping[str, Names]] = {
-    "role": ROLE, "term": TERM, "vote": VOTE, "commit": COMMIT_INDEX, "log": LOG,
-}  # fmt: skip
+    "role": ROLE,
+    "term": TERM,
+    "vote": VOTE,
+    "commit": COMMIT_INDEX,
+    "log": LOG,
+}
 LAST_APPLIED: Final[Names] = ("last_applied", "applied_index", "last_applied_index")
 OUTBOX: Final[Names] = ("outbox", "outgoing", "out", "messages", "msgs", "to_send", "sent")
 #: Beginnings of the names of methods that handle one kind of message.
