@@ -224,8 +224,10 @@ class _Change:
                 "successPolicy" in self._spec and not met and is_true(new, "Complete"),
                 _CONDITIONS,
                 OMITTED,
-                "cannot set Complete=True for Job with SuccessPolicy unless "
-                "SuccessCriteriaMet=True",
+                (
+                    "cannot set Complete=True for Job with SuccessPolicy unless "
+                    "SuccessCriteriaMet=True"
+                ),
             ),
         )
 
