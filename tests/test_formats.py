@@ -13,7 +13,7 @@ WRITERS = {
     "YAML": (r"Dumper|yaml\.\w*(dump|emit|serialize)|yaml import.*dump", {"wire/yaml_writer.py"}),
     "JUnit": (r"""["'<]test(suite|case)""", {"search/junit.py"}),
     # A kubelet lists directories with the very bytes of Go's file server.
-    "HTML": (r"(?i:<!doctype|<html)", {"html_page.py", "node/server.py"}),
+    "HTML": (r"(?i:<!doctype|<html)", {"console/html_page.py", "node/server.py"}),
 }
 
 
