@@ -3,6 +3,8 @@
 import re
 import shlex
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -51,6 +53,12 @@ def test_the_scenario_of_the_readme_fails_as_shown():
 
     assert blocks(FIRST_STEPS, "yaml")[:1] == [example]
     assert_prints_what_is_shown(blocks(ROOT / "README.md", "console")[2])
+
+
+def test_the_actors_of_the_readme_run():
+    (program,) = blocks(ROOT / "README.md", "python")
+
+    subprocess.run([sys.executable, "-W", "error", "-c", program], check=True)
 
 
 @pytest.mark.nightly
