@@ -2,7 +2,7 @@
 
 from kactors import deprecated_names
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 #: The modules that programs import from. All others are internal, but names that a release has
 #: shown keep working wherever they were.
