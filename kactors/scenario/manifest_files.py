@@ -20,6 +20,8 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import index_of, is_kustomization, render_kustomization
 from kactors.scenario.manifest_rendering import (
     ChartOptions,
+    ManifestsNotRendered,
+    RenderingLost,
     in_release,
     is_chart,
     without_messages,
@@ -70,7 +72,7 @@ def manifests(
     options = ChartOptions(values=files, settings=settings, namespace=namespace, is_upgrade=upgrade)
     objects: list[Object] = []
     for path in map(Path, paths):
-        source = read_source(path, options)
+        source = read_for_user(path, options)
         # A scenario is about a new cluster, so it does not matter what the user's one has.
         warn_ignored(path, [one for one in source.ignored if one.code != "chart-lookup"])
         is_rendered = chart_at(path) is not None
@@ -80,7 +82,7 @@ def manifests(
                 note_definition(Definition(objects[-1], *origin))
         if not is_rendered:
             continue
-        again = read_source(path, attrs.evolve(options, earlier=None if upgrade else source))
+        again = read_for_user(path, attrs.evolve(options, earlier=None if upgrade else source))
         if again.objects != source.objects:
             text = (
                 f"{path} renders differently each time, as with random passwords, so only a replay "
@@ -174,6 +176,18 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
             f"give one of {listed(contents.packages, NAMED_MAX)}"
         )
     return _source_of(objects, contents.ignored if contents else ())
+
+
+def read_for_user(path: Path, options: ChartOptions | None = None) -> Source:
+    """Do what `read_source` does, for a function that users' code has called.
+
+    Raises:
+        InvalidScenario: the path cannot be read, even if only because helm was killed.
+    """
+    try:
+        return read_source(path, options)
+    except RenderingLost as problem:
+        raise ManifestsNotRendered(str(problem)) from problem
 
 
 def versions_defined_by(obj: Object) -> Iterator[str]:

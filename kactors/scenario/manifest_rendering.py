@@ -54,8 +54,13 @@ _OF_DRY_RUNS: Final = re.compile(rb"^MANIFEST:\r?$|^NOTES:\r?$.*", re.DOTALL | r
 class RenderingLost(ScenarioError):
     """The program that renders was killed or ran out of time, which says nothing about its input.
 
-    It is no `InvalidScenario`, after which callers leave the input out, or blame it.
+    It is no `InvalidScenario`, after which the checks of charts leave the input out, or blame it.
+    Users' code gets `ManifestsNotRendered` instead.
     """
+
+
+class ManifestsNotRendered(RenderingLost, InvalidScenario):
+    """A `RenderingLost` in users' code, which may catch it as either of its bases."""
 
 
 class RenderingRefused(InvalidScenario):

@@ -12,10 +12,12 @@ import pytest
 from kactors.actors import World
 from kactors.api.objects import put
 from kactors.api.registry import REGISTRY
+from kactors.operators.inputs.manifests import Repository, read_manifests
 from kactors.resilience.inputs.lifecycle import read_lifecycle
 from kactors.scenario import manifests
 from kactors.scenario.charts import storage
 from kactors.scenario.charts.loopback import run_client
+from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import ChartOptions, Deployer, RenderingLost
 from kactors.scenario.script.hooks import HELM_RELEASE
@@ -284,6 +286,25 @@ def test_a_helm_that_hangs_is_ended_without_showing_its_arguments(tmp_path, monk
     monkeypatch.setattr("kactors.scenario.manifest_rendering._TIMEOUT_S", 0.1)
     with pytest.raises(RenderingLost, match=r"chart within 0.1 s$"):
         manifests(chart_of(tmp_path / "chart"), set="password=hunter2")
+
+
+@pytest.mark.parametrize(
+    ("read", "is_invalid"),
+    [
+        (manifests, True),
+        (lambda chart: list(read_manifests(chart, chart)), True),
+        (Repository(ChartOptions()).objects_at, True),
+        (read_source, False),
+    ],
+)
+def test_a_killed_helm_is_an_invalid_scenario_only_for_users(
+    tmp_path, monkeypatch, read, is_invalid
+):
+    fake_helm(tmp_path / "bin", monkeypatch, "[ $1 = version ] || kill -9 $$")
+    with pytest.raises(RenderingLost) as caught:
+        read(chart_of(tmp_path / "chart"))
+
+    assert isinstance(caught.value, InvalidScenario) == is_invalid
 
 
 CLIENT = """

@@ -19,7 +19,13 @@ from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
-from kactors.scenario.manifest_files import chart_at, files_in, objects_in, read_source
+from kactors.scenario.manifest_files import (
+    chart_at,
+    files_in,
+    objects_in,
+    read_for_user,
+    read_source,
+)
 from kactors.scenario.manifest_rendering import ChartOptions, is_chart
 
 _SAMPLES: Final = ("samples", "examples")
@@ -44,7 +50,7 @@ def read_manifests(source: str | Path | Object, folder: Path) -> Iterator[Object
     if not path.exists():
         raise KactorsError(f"there is no file {source} in {folder} or {Path.cwd()}")
     if chart_at(path) or (path.is_file() and is_kustomization(path)):
-        yield from read_source(path).objects
+        yield from read_for_user(path).objects
         return
     for file in files_in(path):
         yield from map(deep_copy, objects_in(file, strict=True))
@@ -82,7 +88,7 @@ class Repository:
         """
         if path not in self._read:
             if chart_at(path) or (path.is_file() and is_kustomization(path)):
-                objects = read_source(path, self._options).objects
+                objects = read_for_user(path, self._options).objects
             elif path.is_dir():
                 objects = tuple(self._folder(path, renders=True))
             else:
