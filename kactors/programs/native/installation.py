@@ -113,8 +113,14 @@ class Installation:
     def _relocate(self, file: Path, name: str) -> Path:
         """Assign a path on the host to the folder of a stand-alone executable."""
         real = file.resolve()
-        if _prefix_of(file) or _prefix_of(real) or _is_inside_any(file, (*SYSTEM, self._start)):
+        if _prefix_of(file) or _is_inside_any(file, (*SYSTEM, self._start)):
             return file
+        if _prefix_of(real):
+            # A link into an installation. The host needs the link, too, because its name may select
+            # what the program does, but a folder such as /tmp is the host's own.
+            self._make_visible(file.parent)
+            self._add_executable(real)
+            return file if file.parent in self._shown else real
         if _is_inside_any(real, (*SYSTEM, self._start)):
             return real
         if real.parent == Path("/"):

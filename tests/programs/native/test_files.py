@@ -325,6 +325,18 @@ def test_an_executable_keeps_the_name_of_a_link_beside_it(start):
     assert _last_output(str(link)) == "/opt/sentinel/sentinel\n"
 
 
+@pytest.mark.parametrize("link", ["links/sentinel", "folder/server"])
+def test_a_link_to_an_installed_executable_runs_under_its_own_name(link, start):
+    top = start.parent
+    server = _executable(top / "installed/bin/server", "#!/bin/sh\nbasename $0")
+    (top / "installed/lib").mkdir()
+    (top / "folder").symlink_to(server.parent)
+    (top / "links").mkdir()
+    (top / "links/sentinel").symlink_to(server)
+
+    assert _last_output(str(top / link)) == f"{Path(link).name}\n"
+
+
 @pytest.mark.parametrize(
     "script",
     ["cat TOP/*.jar", "url=file://TOP/a.jar; cat ${url#*:}", "echo a > TOP/new; cat TOP/new"],
