@@ -104,7 +104,9 @@ def bug_rows(only: Sequence[str], count: int, problems: list[str]) -> Iterator[R
         runs = " and ".join(
             "missed" if result.seed is None else f"{result.runs} runs" for result in (ours, exact)
         )
-        label = f"{bug.id}: {runs}" + " (exact at both)" * (ours.detail == "exact")
+        label = f"{bug.id}: {runs}"
+        if ours.detail == "exact":
+            label += " (exact at both)"
         if ours.seed is None and exact.seed is not None:
             problems.append(f"{bug.id} is found only at exact")
         click.echo(f"{label}; {ours.cpu_s:.1f} and {exact.cpu_s:.1f} CPU s", err=True)

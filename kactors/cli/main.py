@@ -1,4 +1,12 @@
-"""``kactors``: the entry point. The module of a command is imported on use."""
+"""The entry point of the command ``kactors``: it lists the subcommands, and loads the chosen one.
+
+Importing all subcommands would take seconds, because together they need the whole model of
+Kubernetes. So this module knows only their names and where they are defined. `LazyGroup` imports
+the one that is run, and ``kactors --help`` reads the summaries from the source without any import.
+
+To add a subcommand, put its name into one section of the help (`USES`, `OTHERS` or `EXTRAS`), and
+into `_PACKAGES`.
+"""
 
 import ast
 from collections.abc import Generator, Mapping
@@ -18,25 +26,27 @@ from kactors.interpreter.garbage import collect_rarely_in_command, loading_modul
 from kactors.system import platforms
 from kactors.system.signals import no_lost_ctrl_c, sigterm_as_ctrl_c
 
-#: The three main uses, whose commands ``kactors --help`` describes in a line each.
+#: The first section of ``kactors --help``: the three main uses by their titles. Each of their
+#: commands gets a line with its summary.
 USES: Final[Mapping[str, tuple[str, ...]]] = {
     "Run chaos scenarios": ("run", "hunt", "replay", "shrink", "list"),
     "Test a Raft implementation": ("raft",),
     "Benchmark a scheduler": ("bench",),
 }
-#: The other commands of the core, which it only names, so that it fits on a screen.
+#: The second section, which only names its commands, so that the help fits on a screen.
 OTHERS: Final[Mapping[str, tuple[str, ...]]] = {
     "Explore a run": ("why", "verify"),
     "Develop a service": ("store", "maelstrom", "check", "certs"),
     "Test kactors itself": ("corpus", "mutants"),
 }
-#: The commands of the extras, which come last.
+#: The last section: the optional features, which the rest of kactors does not depend on.
 EXTRAS: Final[Mapping[str, tuple[str, ...]]] = {
     "Test operators": ("perturb", "compare"),
     "Explore a cluster": ("play", "whatif", "explain"),
     "Run a live cluster": ("up", "join", "get", "apply", "delete", "kubeconfig"),
     "Run a live etcd": ("etcd", "etcdctl"),
 }
+#: All commands by their titles, in the order of the help and of the manual.
 GROUPS: Final = {**USES, **OTHERS, **EXTRAS}
 #: The package of each command, in which the command's module has the command's name.
 _PACKAGES: Final[Mapping[str, tuple[str, ...]]] = {
@@ -48,18 +58,26 @@ _PACKAGES: Final[Mapping[str, tuple[str, ...]]] = {
     "cli.live_cluster": ("up", "join", "get", "apply", "delete", "kubeconfig", "certs"),
     "cli.live_etcd": ("etcd", "etcdctl"),
 }
-#: The function of each command, as ``module:name``.
+#: The function of each command, as ``module:name``. It has the command's name, too, except where
+#: that would hide the built-in `list`.
 COMMANDS: Final[Mapping[str, str]] = {
     name: f"kactors.{package}.{name}:{'show_list' if name == 'list' else name}"
     for package, names in _PACKAGES.items()
     for name in names
 }
+#: With the name before it, a summary of this length fills 80 columns.
 _SUMMARY_MAX: Final = 70
 
 
 @contextmanager
 def inconclusive_if_interrupted() -> Generator[None]:
-    """End a command as inconclusive if Ctrl-C or SIGTERM comes before it has a result."""
+    """End a command with the status 3 if Ctrl-C or SIGTERM comes before it has a result.
+
+    That status means "inconclusive": the test has neither passed nor failed. A command that has
+    results already catches the interrupt itself, and reports them.
+    """
+    # CI cancels a job with SIGTERM. Python discards a `KeyboardInterrupt` that happens to be raised
+    # in a finalizer, so `no_lost_ctrl_c` repeats it.
     with sigterm_as_ctrl_c(), no_lost_ctrl_c():
         try:
             yield
@@ -73,51 +91,60 @@ class LazyGroup(click.Group):
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         """Return the names of all commands, sorted."""
-        del ctx
+        del ctx  # click passes it, but all contexts have the same commands
         return sorted(COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Import a command; None if there is no such command."""
+        """Prepare this process for a command, and import it; None if there is no such command."""
         del ctx
         reference = COMMANDS.get(cmd_name)
         if reference is None:
             return None
         if reason := platforms.why_unsupported():
             raise click.ClickException(reason)
+        # Simulated programs and live clusters need more descriptors than the usual soft limit.
         platforms.raise_open_files_limit()
+        # Python's garbage collector would spend much time on the long-lived objects of a simulated
+        # cluster, and on those of the imported modules.
         collect_rarely_in_command()
         module, _, name = reference.partition(":")
         with loading_modules():
-            from kactors.cli.common.frame import framed  # --help does without it
+            from kactors.cli.common.frame import framed  # ``kactors --help`` does not need it
 
             command = getattr(import_module(module), name)
         assert isinstance(command, click.Command), f"{reference} is not a command"
-        return framed(command)
+        return framed(command)  # adds the rules for files and errors that all commands share
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Call a command; SIGTERM ends it as Ctrl-C does."""
+        """Run the chosen command, and turn interrupts and expected errors into exit statuses."""
+        # Tests crash actors on purpose, and the log of their restarts would bury the result.
         with inconclusive_if_interrupted(), quiet_supervisors():
             try:
                 return super().invoke(ctx)
             except click.ClickException as problem:
-                vars(problem)["message"] = printable(problem.message)  # declared as final
+                # The message may quote a user's file, whose control characters must not reach the
+                # terminal. click declares the attribute as final, so it is set through `vars`.
+                vars(problem)["message"] = printable(problem.message)
                 raise
             except KactorsError as problem:
-                from kactors.programs import ProgramError  # slow, and most commands need none of it
+                from kactors.programs import ProgramError  # this import is too slow for the top
 
+                # Commands handle their own errors, so any other one is a bug that needs its
+                # traceback. But each of them may be unable to run a user's program, for example
+                # because its executable is missing.
                 if not isinstance(problem, ProgramError):
                     raise
-                echo(f"Error: {problem}", err=True)  # it says what the machine lacks
+                echo(f"Error: {problem}", err=True)
                 ctx.exit(click.UsageError.exit_code)
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the commands without importing their modules, which would be slow."""
+        """Write the three sections of the help, in place of click's list of all commands."""
         del ctx
         formatter.write("\n")
         for title, names in USES.items():
             formatter.write(f"{title}:\n")
             for name in names:
-                summary = _help_of(COMMANDS[name]).get_short_help_str(_SUMMARY_MAX)
+                summary = _summary_of(COMMANDS[name])
                 formatter.write(f"  {name:<8}{summary}\n")
         width = max(map(len, (*OTHERS, *EXTRAS)))
         for heading, groups in (
@@ -129,16 +156,15 @@ class LazyGroup(click.Group):
                 formatter.write(f"  {title:<{width}}  {', '.join(names)}\n")
 
 
-def _help_of(reference: str) -> click.Command:
-    """Return a placeholder for a command, which only has its help text."""
+def _summary_of(reference: str) -> str:
+    """Return the first sentence of a command's docstring, without importing its module."""
     module, _, name = reference.partition(":")
     package, _, file = module.rpartition(".")
-    tree = ast.parse(resources.files(package).joinpath(f"{file}.py").read_text(encoding="utf-8"))
-    functions = (node for node in tree.body if isinstance(node, ast.FunctionDef))
-    return click.Command(
-        name,
-        help=next(ast.get_docstring(function) for function in functions if function.name == name),
-    )
+    source = resources.files(package).joinpath(f"{file}.py").read_text(encoding="utf-8")
+    functions = (node for node in ast.parse(source).body if isinstance(node, ast.FunctionDef))
+    function = next(function for function in functions if function.name == name)
+    # An empty command lets click shorten the text as it does everywhere else.
+    return click.Command(name, help=ast.get_docstring(function)).get_short_help_str(_SUMMARY_MAX)
 
 
 @click.command(cls=LazyGroup, options_metavar="[--version] [--help]")

@@ -1,1 +1,1 @@
-"""What users type and read: options, durations, plain text, pages and files of results."""
+"""The input and output of users: options, durations, plain text, pages and files of results."""

@@ -43,7 +43,7 @@ def listed(names: Iterable[object], most: int = 4) -> str:
 
 def counted(count: int, noun: str) -> str:
     """Return a number with a noun in the singular or the plural."""
-    return f"{count:,} {noun}{'s' * (count != 1)}"
+    return f"1 {noun}" if count == 1 else f"{count:,} {noun}s"
 
 
 def file_and_line(file: str, line: int | None) -> str:

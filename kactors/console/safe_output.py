@@ -214,7 +214,7 @@ def append_line(path: Path, line: str, *, private: bool) -> None:
             note_private(path)
         # A kill or a full disk may have cut off the last line.
         is_cut = status.st_size and os.pread(file.fileno(), 1, status.st_size - 1) != b"\n"
-        file.write(b"\n" * is_cut + line.encode() + b"\n")
+        file.write((f"\n{line}\n" if is_cut else f"{line}\n").encode())
 
 
 def note_private(files: object) -> None:

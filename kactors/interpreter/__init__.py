@@ -1,1 +1,1 @@
-"""How kactors uses Python itself: imports, classes, source files and the garbage collector."""
+"""The use of Python itself: imports, classes, source files and the garbage collector."""

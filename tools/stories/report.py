@@ -23,7 +23,7 @@ def _brief(difference: Difference) -> str:
     unequal = (at for at, (one, other) in enumerate(zip(*texts, strict=False)) if one != other)
     if max(map(len, texts)) > _WIDTH and (start := next(unequal, 0) - 80) > 0:
         texts = ["..." + text[start:] for text in texts]
-    real, simulated = (text[:_WIDTH] + "..." * (len(text) > _WIDTH) for text in texts)
+    real, simulated = (text[:_WIDTH] + "..." if len(text) > _WIDTH else text for text in texts)
     return f"{difference.key} {difference.path}: {real} | {simulated}"
 
 

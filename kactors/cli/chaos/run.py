@@ -206,7 +206,11 @@ def run(
         if live:
             unused = given_options(["paranoid", "trace", "reference", "pods", "detail", "lean"])
             left_out += [
-                Notice("ignored-input", f"{option} has no effect with --live", input=option)
+                Notice(
+                    "ignored-input",
+                    f"{option} has no effect with --live: leave it out",
+                    input=option,
+                )
                 for option in unused
             ]
             runtime = runtime or ("containerd" if loaded.scenario.images else "simulated")
@@ -217,7 +221,7 @@ def run(
     context.with_resource(interrupts())  # a first Ctrl-C would now only lose the result
     if outcome.interrupted and runner.is_late():
         outcome = attrs.evolve(outcome, out_of_time=True)
-        left_out.append(Notice("cut-off", "the time limit cut off the run"))
+        left_out.append(Notice("cut-off", "the time limit cut off the run: raise --max-time"))
     outcome = attrs.evolve(of_file(outcome, loaded), strict=strict).with_warnings(left_out)
     if faults is not None:
         command = _command_of(scenario, chosen, faults.name, images, detail)
@@ -256,7 +260,9 @@ def _command_of(
     words = ["kactors", "run", scenario, "--seed", seed, "--fault-plan", plan]
     words += [f"--images={path}" for path in images]
     words += given_options(["lean", "paranoid", "reference", "keep_going"])
-    return shell_command(*words, *[f"--detail={detail}"] * bool(detail))
+    if detail:
+        words.append(f"--detail={detail}")
+    return shell_command(*words)
 
 
 def _run_live(

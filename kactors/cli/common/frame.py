@@ -1,4 +1,16 @@
-"""The frame around every command: it protects inputs and results, and reports users' errors."""
+"""The rules that hold for every command, so that no command has to implement them itself.
+
+`framed` gives a command of click another context class, whose ``invoke`` wraps the command's
+function. This wrapper is called the frame. It ensures that:
+
+- no result is written over an input file of the command;
+- a pipe receives only the final result, although commands rewrite their files as they go;
+- if an option such as ``--json -`` has taken standard output, nothing else is printed there;
+- Ctrl-C before the first result still writes a verdict (passed, failed or inconclusive) to the
+  files of ``--json`` and ``--junit``;
+- an exception in the user's own code, such as a scenario file, ends the command with a message
+  that names the user's line, instead of a traceback through kactors.
+"""
 
 import atexit
 import os
@@ -17,9 +29,11 @@ from kactors.console.safe_output import HeldOutput, is_stdout, is_stream, printa
 from kactors.interpreter.source_files import is_foreign
 from kactors.search.user_code import users_line, with_callers
 
+# The file descriptors of standard output and standard error.
 _STDOUT: Final = 1
 _STDERR: Final = 2
-#: The key in `click.Context.meta` of a descriptor for the real standard output.
+#: The key in `click.Context.meta` of a copy of the original descriptor of standard output. It is
+#: there while `_prints_diverted` has pointed the descriptor itself at standard error.
 _REAL_STDOUT: Final = "kactors.stdout"
 #: The attribute that `with_verdict` gives a function; `functools.wraps` passes it on.
 _HAS_VERDICT: Final = "has_verdict"
@@ -30,42 +44,54 @@ class _Formatter(click.HelpFormatter):
 
     def write_text(self, text: str) -> None:
         """Write paragraphs, preserving lists."""
-        paragraphs = text.split("\n\n")
-        super().write_text(
-            "\n\n".join(
-                f"\b\n{paragraph}" if "\n  " in paragraph else paragraph for paragraph in paragraphs
-            )
-        )
+        paragraphs = []
+        for paragraph in text.split("\n\n"):
+            if "\n  " in paragraph:
+                # click does not rewrap a paragraph whose first line is a backspace character.
+                paragraph = f"\b\n{paragraph}"
+            paragraphs.append(paragraph)
+        super().write_text("\n\n".join(paragraphs))
 
 
 class _Context(click.Context):
+    """The context of a command, which calls its function within the frame."""
+
     formatter_class = _Formatter
 
     def invoke(self, callback: Any, /, *args: Any, **kwargs: Any) -> Any:
         """Call a command, whose parameters have been parsed."""
-        is_own = callback is self.command.callback
-        if not is_own:
+        # A command may call another function through its context, and is in the frame already.
+        if callback is not self.command.callback:
             return super().invoke(callback, *args, **kwargs)
         refuse_replaced_inputs(self)
-        warn_of_mixed_results(self)
+        warn_of_mixed_results(self)  # as in ``--json - --junit -``
         with ExitStack() as stack:
-            for parameter in reversed(self.command.params):
-                name = parameter.name or ""
-                file = kwargs.get(name) if isinstance(parameter.type, OutputPath) else None
-                with suppress(OSError):  # the file is not writable, which has had its warning
-                    if file is not None and (is_stdout(file) or is_stream(Path(file.name))):
-                        held = kwargs[name] = self.params[name] = HeldOutput(file)
-                        stack.callback(held.release)
-            if not prints_text():
+            self._hold_results_for_pipes(kwargs, stack)
+            if not prints_text():  # an option writes its result to standard output
                 stack.enter_context(_prints_diverted(self))
             if getattr(callback, _HAS_VERDICT, False):
                 stack.enter_context(_verdict_if_interrupted(self))
-            stack.enter_context(_users_errors_end())
+            stack.enter_context(_users_errors_reported())
             return super().invoke(callback, *args, **kwargs)
+
+    def _hold_results_for_pipes(self, arguments: dict[str, Any], stack: ExitStack) -> None:
+        """Replace each output that cannot be rewritten by a buffer, which the stack flushes."""
+        # The stack unwinds backwards, so the results appear in the order of the options.
+        for parameter in reversed(self.command.params):
+            name = parameter.name or ""
+            file = arguments.get(name)
+            if file is None or not isinstance(parameter.type, OutputPath):
+                continue
+            with suppress(OSError):  # the parser has warned already if the file is inaccessible
+                if is_stdout(file) or is_stream(Path(file.name)):
+                    held = HeldOutput(file)
+                    # Commands get their options as arguments, and shared code from the context.
+                    arguments[name] = self.params[name] = held
+                    stack.callback(held.release)
 
 
 def with_verdict(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Declare that a command's result has a verdict, which an interrupt must not leave out."""
+    """Decorate a command that passes or fails, so that an interrupt writes "inconclusive"."""
     setattr(function, _HAS_VERDICT, True)
     return function
 
@@ -83,11 +109,14 @@ def framed(command: click.Command) -> click.Command:
 def _prints_diverted(context: click.Context) -> Iterator[None]:
     """Send all that this process and its children print to standard error."""
     stream = sys.stdout
-    if sys.stdout is not sys.__stdout__:  # the caller captures it, and not the descriptor
+    if sys.stdout is not sys.__stdout__:
+        # A caller such as click's test runner captures the Python object, and not the descriptor.
         with redirect_stdout(sys.stderr):
             yield
         return
-    # The buffer is not flushed first: it has what a script has printed before its `hunt_command`.
+    # Child processes and libraries in C write to the descriptor, so that has to be redirected.
+    # The buffer is deliberately not flushed first. If a user's script has printed something before
+    # it called the command, that text goes to standard error, too.
     real = context.meta[_REAL_STDOUT] = os.dup(_STDOUT)
     os.dup2(_STDERR, _STDOUT)
     try:
@@ -96,13 +125,16 @@ def _prints_diverted(context: click.Context) -> Iterator[None]:
         stream.flush()
         os.dup2(real, _STDOUT)
         os.close(context.meta.pop(_REAL_STDOUT))
-        # The user's exit functions, and the buffers of libraries in C, come after the result.
+        # The result is written next. But the user's exit functions and the buffers of libraries in
+        # C could still print behind it, so standard output is diverted again at the exit. Exit
+        # functions run in reverse order: the flush, the diversion, and then the user's.
         atexit.register(os.dup2, _STDERR, _STDOUT)
         atexit.register(stream.flush)
 
 
 def restart_command(environment: Mapping[str, str]) -> NoReturn:
-    """Replace this process by the same command with other variables."""
+    """Replace this process by the same command with other environment variables."""
+    # The new process inherits the descriptors, and needs the original standard output.
     os.dup2(click.get_current_context().meta.get(_REAL_STDOUT, _STDOUT), _STDOUT)
     os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environment)  # noqa: S606 - this very command
 
@@ -113,30 +145,45 @@ def _verdict_if_interrupted(context: click.Context) -> Iterator[None]:
     try:
         yield
     except KeyboardInterrupt as interrupt:
-        files = [file for name in ("json_file", "junit") if (file := context.params.get(name))]
+        options = context.params
+        files = [file for file in (options.get("json_file"), options.get("junit")) if file]
+        # A result that the command has written itself must stay. Plain files do not say whether
+        # they have one, and are left alone.
         if not files or any(getattr(file, "is_written", True) for file in files):
             raise
-        from kactors.cli.common.searching import end_without_result
+        from kactors.cli.common.searching import end_without_result  # slow to import
 
         end_without_result(context, interrupt)
 
 
 @contextmanager
-def _users_errors_end() -> Iterator[None]:
+def _users_errors_reported() -> Iterator[None]:
     """End the command with the user's line if their code raises an exception, or exits."""
     try:
         yield
     except (click.ClickException, click.exceptions.Exit, click.Abort):
         raise
     except (Exception, SystemExit) as problem:
-        cause = next(filter(users_line, (problem, problem.__cause__ or problem)), None)
-        *_, (innermost, _) = traceback.walk_tb(problem.__traceback__)
-        # The status of an installed module's exit would pass for a verdict, too.
-        if cause is None and not (isinstance(problem, SystemExit) and is_foreign(innermost)):
+        culprit = _raised_by_user(problem)
+        if culprit is None:
             raise
-        from kactors.programs import ProgramError  # slow, and most commands need none of it
+        from kactors.programs import ProgramError  # this import is too slow for the top
 
-        if isinstance(problem, ProgramError):  # it says what the machine lacks
+        if isinstance(problem, ProgramError):  # it explains itself, as for a missing executable
             raise
-        text = f"your code has raised {with_callers(cause or problem)}"
+        text = f"your code has raised {with_callers(culprit)}"
         raise click.ClickException(printable(text)) from problem
+
+
+def _raised_by_user(problem: BaseException) -> BaseException | None:
+    """Return an exception or its cause, if it comes from the user's code; otherwise None."""
+    for exception in (problem, problem.__cause__):
+        if exception is not None and users_line(exception):  # its traceback has a user's file
+            return exception
+    if isinstance(problem, SystemExit):
+        # A library that the user has named may call `sys.exit`, too, and that status would be
+        # mistaken for the verdict of the test.
+        frames = [frame for frame, _line in traceback.walk_tb(problem.__traceback__)]
+        if is_foreign(frames[-1]):  # the call is neither in kactors nor in Python itself
+            return problem
+    return None

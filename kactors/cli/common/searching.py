@@ -1,4 +1,17 @@
-"""The part that all search commands share: their options, and the files of their results."""
+"""The part of the command line that all search commands share.
+
+A *search*, such as ``kactors hunt`` or ``kactors store``, runs a simulated system many times with
+different faults, and looks for a run that fails. The decorator `search_options` gives such a
+command the common options, and passes their values to it as one `Search`. The command makes its
+runs with ``search.runner``, and reports them with `Search.write`. If it is cut short,
+`Search.guarded` writes what is known so far.
+
+The results of all runs together are a `Campaign`. A `Judgement` is the verdict on them (passed,
+failed or inconclusive), with its warnings and its exit status.
+
+Some options had other names in earlier releases. These *earlier spellings* are hidden from the
+help, but keep working with the meaning that they had.
+"""
 
 from __future__ import annotations
 
@@ -47,16 +60,29 @@ if TYPE_CHECKING:
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
+#: The key in `click.Context.meta` under which ``--engine`` leaves its Dask cluster for ``--jobs``.
 _ENGINE: Final = "kactors.engine"
 
 
 @attrs.define(kw_only=True)
 class Search:
-    """The values of the shared options of a command, which have the names of the attributes.
+    """The shared options of one search command, and the objects that carry them out.
 
     Attributes:
-        runner: makes the runs within these limits.
-        files: saves the failures.
+        runs: the greatest number of runs; None for no limit.
+        seed: the random seed with which the search begins.
+        max_time: the limit of real time, in seconds.
+        faults: the only kinds of faults to inject; empty for the command's default.
+        jobs: the number of worker processes, or the Dask cluster of ``--engine``.
+        replays: the directory for the replay files, each of which repeats a failed run.
+        resume: the file that records finished runs, so that a later command can skip them.
+        json_file: the file for the result as JSON.
+        junit: the file for the result as JUnit XML.
+        report: the file for the result as an HTML page.
+        strict: whether a warning makes the verdict inconclusive.
+        acceptance: the known failures and warnings of ``--accept``, which do not count.
+        runner: makes the runs on the workers, within the time limit.
+        files: saves the replay files.
     """
 
     runs: int | None = None
@@ -89,21 +115,28 @@ class Search:
     @property
     def runs_wanted(self) -> int | None:
         """The number of runs; None if only the time is limited."""
-        return self.runs if self.max_time is None or is_given("runs") else None
+        if self.max_time is not None and not is_given("runs"):
+            return None  # the default of ``--runs`` must not end a search that was given a time
+        return self.runs
 
-    @interrupts()  # the work is done, so a first Ctrl-C would only lose its result
+    # This ignores a first Ctrl-C: the work is done, so an interrupt would only lose its result.
+    @interrupts()
     def write(
         self, campaign: Campaign, body: Any, text: str, judgement: Judgement | None = None
     ) -> None:
         """Write the result in all requested formats.
 
         Args:
+            campaign: the runs, for JUnit XML and HTML.
             body: the object for JSON.
-            text: the result for people; may be empty.
+            text: the result for the terminal; may be empty.
             judgement: the verdict, which is added to every format but the text.
         """
         self._has_written = True
-        write_json(body if judgement is None else body | judgement.as_json(), self.json_file)
+        if judgement is not None:
+            body = body | judgement.as_json()
+        write_json(body, self.json_file)
+        # The writers of the other formats are slow to import, and most commands need neither.
         if self.junit is not None:
             from kactors.search.junit import as_junit
 
@@ -113,27 +146,40 @@ class Search:
             from kactors.scenario.report import draw_campaign
 
             write_text(draw_campaign(campaign, self.runner.wall_s, judgement), self.report)
-        if text and prints_text():
+        if text and prints_text():  # unless an option such as ``--json -`` has standard output
             echo(text)
 
     @contextmanager
     def guarded(self) -> Iterator[None]:
         """Return the context of a command's work, which keeps its results however it is ended."""
+        # The last resort, `killed_if_stuck`, is for code in C that ignores the time limit's signal.
         with search_errors(), killed_if_stuck(self.runner):
             try:
                 yield
             except KeyboardInterrupt as problem:
+                # The time limit raises `TimeUp`, which is a `KeyboardInterrupt`, too. Ctrl-C before
+                # the first run has nothing to report, and is left to the caller.
                 campaign = self.runner.campaign
                 if isinstance(problem, TimeUp) or (campaign and campaign.runs):
                     self.end_early(problem)
                 raise
             except EndlessLoop as problem:
+                # The user's code never returns. That is only an error of the command, unless it
+                # would hide failures that were found before.
                 if self.runner.campaign and self.runner.campaign.new_failures:
                     self.end_early(problem)
                 raise
 
     def end_early(self, problem: BaseException, activity: str = "the command") -> NoReturn:
-        """End a command that a limit or Ctrl-C has cut off outside its runs, as in an import."""
+        """Report the runs so far as incomplete, and exit with the status of their verdict.
+
+        The runner deals with interrupts during its runs. This is for those that come before or
+        after, for example while the user's module is imported or a failure is shrunk.
+
+        Args:
+            problem: the exception that has ended the work.
+            activity: the work that the time limit has cut off, for the warning.
+        """
         from kactors.search.campaign import Campaign
         from kactors.search.subject_hunt import failures_text
 
@@ -149,12 +195,18 @@ class Search:
         else:  # a process that prepares the runs has died
             runner.skipped.append(Notice("runs-lost", str(problem)))
         judgement = runner.judge(campaign)
-        if not self._has_written:  # a pipe gets one document
+        if not self._has_written:  # a complete result is not replaced by this brief one
             lines = (judgement.headline, *judgement.warning_lines(), *judgement.findings)
             text = "\n".join(lines) + failures_text(campaign)
+            if campaign.runs:
+                body = campaign.as_json(runner.wall_s) | judgement.as_json()
+                lack = "the command was ended early"
+            else:
+                body = judgement.as_json()
+                lack = "no run was made"
+            # A baseline is an earlier JSON result to compare with. If ``--json`` names the same
+            # file, this incomplete result must not replace it, so the JSON is written separately.
             baseline = click.get_current_context().params.get("baseline")
-            body = (campaign.as_json(runner.wall_s) if campaign.runs else {}) | judgement.as_json()
-            lack = "the command was ended early" if campaign.runs else "no run was made"
             write_baseline(body, self.json_file, baseline, lack=lack)
             attrs.evolve(self, json_file=None).write(campaign, {}, "", judgement)
             echo(text, err=not prints_text())
@@ -171,8 +223,9 @@ def end_without_result(
 
 
 def _keep_earlier_meaning(search: Search, *, zero_budget_is_no_limit: bool) -> None:
-    """Let the runs that are under way finish after a limit that has one of its earlier names."""
+    """Give a time limit its earlier meaning, if the user has typed one of its earlier spellings."""
     spellings = {spelling_of("max_time"), spelling_of("max_cpu_time")}
+    # These only kept further runs from beginning, whereas ``--max-time`` also ends running ones.
     if spellings & {"--budget", "--time-limit", "--cpu-budget"}:
         search.runner.grace_s = BUDGET_GRACE_S
     if zero_budget_is_no_limit and "--budget" in spellings and not search.max_time:
@@ -180,6 +233,7 @@ def _keep_earlier_meaning(search: Search, *, zero_budget_is_no_limit: bool) -> N
 
 
 def _parse_engine(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
+    """Store the Dask cluster of ``--engine``, which click parses first, for `_workers`."""
     if value is None:
         return
     try:
@@ -189,6 +243,7 @@ def _parse_engine(context: click.Context, parameter: click.Parameter, value: str
 
 
 def _workers(context: click.Context, _parameter: click.Parameter, jobs: int) -> Workers:
+    """Return the value of ``--jobs``, or in its place the Dask cluster of ``--engine``."""
     workers: Workers = context.meta.get(_ENGINE, jobs)
     return workers
 
@@ -203,15 +258,16 @@ def search_options(
     has_engine: bool = True,
     zero_budget_is_no_limit: bool = False,
 ) -> Callable[[CommandT], CommandT]:
-    """Return the options of every search, which the command receives as ``search``.
+    """Return a decorator that adds the shared options, and passes them as the argument ``search``.
 
     Args:
         runs: the default of ``--runs``; None for no limit.
-        runs_text, faults_text: describe the defaults in the help.
-        earlier: the spellings that the command has had for these options.
+        runs_text: describes that default in the help.
+        faults_text: describes the default of ``--fault`` in the help.
+        earlier: the earlier spellings that this command has for each option.
         has_verdict: whether to offer ``--strict`` and ``--accept``.
         has_engine: whether to show ``--engine``; otherwise the command has to refuse it.
-        zero_budget_is_no_limit: whether the earlier spelling ``--budget 0`` has had that meaning.
+        zero_budget_is_no_limit: whether the earlier spelling ``--budget 0`` means no time limit.
     """
     spellings = {option.name: names for option, names in (earlier or {}).items()}
     options: list[Callable[[Any], Any]] = [
@@ -252,6 +308,7 @@ def search_options(
     def add_options(command: CommandT) -> CommandT:
         @wraps(command)
         def call(*arguments: Any, **values: Any) -> Any:
+            # click passes each option by name. Those that `Search` has are taken out of the rest.
             names = [field.name for field in attrs.fields(Search) if field.name in values]
             search = Search(**{name: values.pop(name) for name in names})
             _keep_earlier_meaning(search, zero_budget_is_no_limit=zero_budget_is_no_limit)
@@ -261,7 +318,7 @@ def search_options(
                 return command(*arguments, search=search, **values)
 
         decorated: Any = call
-        for option in reversed(options):
+        for option in reversed(options):  # as if they were written one above the other
             decorated = option(decorated)
         return decorated  # type: ignore[no-any-return]  # the command, with more options
 
@@ -270,7 +327,11 @@ def search_options(
 
 @contextmanager
 def search_errors() -> Iterator[None]:
-    """End the command with a message if the engine refuses an option, or a run never ends."""
+    """Turn the errors of a search that users can remedy into messages without a traceback.
+
+    These are an unknown ``--fault``, an unusable file for ``--resume`` (the journal), a problem of
+    the Dask cluster, and an endless loop in the user's code.
+    """
     try:
         yield
     except EOFError as problem:  # which click would take for Ctrl-D, and print only "Aborted!"
@@ -284,14 +345,19 @@ def search_errors() -> Iterator[None]:
             raise click.UsageError(f"--fault: {printable(str(problem))}") from None
         if isinstance(problem, JournalError):
             echo(f"Error: {problem}", err=True)
-            raise click.exceptions.Exit(2) from None
+            raise click.exceptions.Exit(click.UsageError.exit_code) from None
         if isinstance(problem, EngineError | EndlessLoop):
             raise click.ClickException(str(problem)) from None
         raise
 
 
 def shrink_option(default: bool | None = True, text: str = "") -> Callable[[CommandT], CommandT]:
-    """Return the option ``--shrink``; a text describes a default that depends on the subject."""
+    """Return the option ``--shrink``.
+
+    Args:
+        default: None if it depends on the system under test.
+        text: describes such a default in the help.
+    """
     shown = text or ("shrink" if default else "no-shrink")
     return click.option(
         "--shrink/--no-shrink",
@@ -300,7 +366,7 @@ def shrink_option(default: bool | None = True, text: str = "") -> Callable[[Comm
     )
 
 
-#: ``keep_going`` of the hunts that otherwise end at their first failure.
+#: The option ``--keep-going``, for the searches that otherwise end at their first failure.
 all_failures_option: Final = click.option(
     "--keep-going",
     is_flag=True,
@@ -315,16 +381,17 @@ def _parse_seeds(context: click.Context, parameter: click.Parameter, value: str 
     first, colon, end = value.partition(":")
     if first.isdecimal() and end.isdecimal() and int(first) < int(end):
         return range(int(first), int(end))
-    if first.isdecimal() and not colon and int(first):
+    if first.isdecimal() and not colon and int(first) > 0:
         from kactors.scenario.campaigns.seed_runs import spread_seeds
 
+        # These are the seeds that ``--runs`` would choose.
         return spread_seeds(int(first))
     raise click.BadParameter(
         f"{value!r} is not a range A:B with A below B, such as 0:100", context, parameter
     )
 
 
-#: ``seeds``: a sequence of integers, or None.
+#: The option ``--seeds``, which a command receives as a sequence of integers, or as None.
 seeds_option: Final = click.option(
     "--seeds",
     callback=_parse_seeds,

@@ -145,13 +145,16 @@ def shared_option(
     """
     shown = default_text or ("" if default is None else str(default))
     settings.setdefault("type", Parsed(definition.parse))
+    text = definition.help
+    if shown:
+        text += f"  [default: {shown}]"
     return click.option(
         *declarations,
         f"--{definition.name}",
         cls=RenamedOption,
         definition=definition,
         metavar=definition.metavar,
-        help=definition.help + f"  [default: {shown}]" * bool(shown),
+        help=text,
         **settings,
         **({} if default is None else {"default": default}),
     )

@@ -291,9 +291,11 @@ def maelstrom(
     lines = [verdict_text(judgement, f"No violation in {counted(campaign.runs, 'run')}.")]
     if outcome is not None:
         lines = [report.as_text(outcome, campaign.runs, judgement)]
-        lines += [f"History, results and logs: {outcome.settings.folder}"] * (folder == store)
+        if folder == store:
+            lines.append(f"History, results and logs: {outcome.settings.folder}")
         if failed is not None:
-            lines += [f"Again: {failed.command}"] * bool(failed.command)
+            if failed.command:
+                lines.append(f"Again: {failed.command}")
             lines += report.log_lines(outcome.settings, log_length)
     body = report.as_json(campaign, outcome, search.runner.wall_s)
     search.write(campaign, body, "\n".join(lines) + failures_text(campaign), judgement)
@@ -377,6 +379,11 @@ def _read_plan(
     except KactorsError as problem:
         raise click.UsageError(f"--fault-plan: {problem}") from problem
     return fault_file.plan, [
-        Notice("ignored-input", f"left out: {note}", input=note, of="fault-plan")
+        Notice(
+            "ignored-input",
+            f"a part of --fault-plan was left out: {note}",
+            input=note,
+            of="fault-plan",
+        )
         for note in fault_file.ignored
     ]

@@ -70,9 +70,10 @@ def autoscaler(dice: Dice) -> Steps:
     while True:
         queue = measured("queue", "0", "9", "21", "32", "45", "200", None)
         load = measured("load", "0", "4", "10500m", "25", "60", None)
+        is_external = metrics[0]["type"] == "External"
         yield dice.weighted(
-            (6 * (metrics[0]["type"] == "External"), patch("namespaces", "$NS", metadata=queue)),
-            (6 * has_loads, patch("pods", dice.pick("live"), metadata=load)),
+            (6 if is_external else 0, patch("namespaces", "$NS", metadata=queue)),
+            (6 if has_loads else 0, patch("pods", dice.pick("live"), metadata=load)),
             # One pod at a time, because the autoscaler could look between two reports.
             (3, kubelet("ready", dice.pick("unready"))),
             (1, kubelet("gone", every("leaving"))),

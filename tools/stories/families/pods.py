@@ -90,7 +90,7 @@ def scheduling(dice: Dice) -> Steps:
         yield dice.weighted(
             (14, [kubelet("ready", every("unready")), _demanding_pod(dice, f"p{number}")]),
             (3, [node_change(dice), *wake]),
-            (3 * (number > 4), kubelet("gone", dice.pick("leaving"))),
+            (3 if number > 4 else 0, kubelet("gone", dice.pick("leaving"))),
             (2, pod_event(dice)),
             (1, [patch("pods", dice.pick(), metadata={"labels": {"track": "b"}}), *wake]),
             (1, budget(dice)),
