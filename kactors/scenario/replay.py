@@ -242,7 +242,8 @@ def _is_source(text: str, defined: set[str]) -> bool:
 def _without_defaults(value: Any) -> str:
     """Return the source code of a topology without default values."""
     if isinstance(value, tuple):
-        return f"({', '.join(map(_without_defaults, value))}{',' * (len(value) == 1)})"
+        items = ", ".join(map(_without_defaults, value))
+        return f"({items},)" if len(value) == 1 else f"({items})"
     cls = type(value)
     if not attrs.has(cls):
         return repr(value)

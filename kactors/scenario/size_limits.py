@@ -58,7 +58,9 @@ def _check_pods(scenario: "Scenario", objects: list[Object]) -> None:
     pods = {key: count for key, count in pods.items() if key[0] not in limited}
     if (total := sum(pods.values())) > most:
         (_, name), count = max(pods.items(), key=lambda entry: entry[1])
-        remedy = "give fewer replicas" + ", or more nodes" * (total <= PODS_MAX)
+        remedy = "give fewer replicas"
+        if total <= PODS_MAX:
+            remedy += ", or more nodes"
         raise InvalidScenario(
             f"the workloads ask for {total:,} pods ({name} for {count:,}), and the limit for this "
             f"cluster is {most:,}: {remedy}",

@@ -64,9 +64,17 @@ class Token:
 
     def __str__(self) -> str:
         seeds = "".join((str(self.seed), *(f"+{at_s}.{seed}" for at_s, seed in self.later_seeds)))
-        plan = self.plan + f".{FAST}" * (self.detail == FAST) + f".{_LEAN}" * self.lean
-        plan += f".{self.timing}" * (self.timing != "ideal") + f".{_REFERENCE}" * self.reference
-        plan += "".join(f".{_ONLY}{name}" for name in self.faults)
+        parts = [self.plan]
+        if self.detail == FAST:
+            parts.append(FAST)
+        if self.lean:
+            parts.append(_LEAN)
+        if self.timing != "ideal":
+            parts.append(self.timing)
+        if self.reference:
+            parts.append(_REFERENCE)
+        parts += [f"{_ONLY}{name}" for name in self.faults]
+        plan = ".".join(parts)
         return f"{_SCHEMA}:{self.build}:{self.scenario}:{seeds}:{plan}"
 
     def applied_to(self, scenario: Scenario) -> Scenario:

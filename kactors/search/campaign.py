@@ -95,7 +95,9 @@ class Failure:
         if len(self.seeds) < 2:
             return
         seeds, left_out = sorted(self.seeds), len(self.seeds) - _SEEDS_SHOWN
-        more = f" and {left_out} more (all of them with --report or --json)" * (left_out > 0)
+        more = ""
+        if left_out > 0:
+            more = f" and {left_out} more (all of them with --report or --json)"
         yield f"{unit}s: {', '.join(map(str, seeds[:_SEEDS_SHOWN]))}{more}"
         for seed in seeds:
             if seed != self.run.seed and seed in self.commands:

@@ -158,7 +158,7 @@ def _names_for(entry: str, directory: str) -> list[str]:
     if kind in {_OUTPUT, _SCRATCH}:
         return [kind + path]
     file = Path(path)
-    names = [f"{_VARIABLE}PATH"] * (kind == COMMAND)
+    names = [f"{_VARIABLE}PATH"] if kind == COMMAND else []
     if kind == _FILE and file.parent == Path(sys.executable).parent:  # it only starts a package
         return []
     if kind == COMMAND and file.name not in _RENDERERS:

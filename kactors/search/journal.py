@@ -77,10 +77,14 @@ class Journal(Generic[T]):
                 self._changes[state] = self._compare(self._states[state])
             if not (changes := self._changes[state]):
                 commands = [name[1:] for name in self._states[state] if name[0] == COMMAND]
-                unseen = f", nor further files and variables that {listed(commands, 3)} may read"
+                unseen = ""
+                if commands:
+                    unseen = (
+                        f", nor further files and variables that {listed(commands, 3)} may read"
+                    )
                 self._note(
                     "are skipped if their inputs and options are unchanged. kactors cannot see a "
-                    f"new file that only an import or a program looks for{unseen * bool(commands)}"
+                    f"new file that only an import or a program looks for{unseen}"
                 )
                 return result
         if changes:

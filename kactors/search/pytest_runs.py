@@ -44,7 +44,8 @@ class Token:
     number: int = 1
 
     def __str__(self) -> str:
-        return f"{self.number}/" * (self.number > 1) + f"{self.seed}:{','.join(self.kept)}"
+        text = f"{self.seed}:{','.join(self.kept)}"
+        return f"{self.number}/{text}" if self.number > 1 else text
 
     @classmethod
     def parse(cls, text: str) -> Self:

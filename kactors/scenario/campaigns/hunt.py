@@ -134,11 +134,17 @@ class ScenarioHunt:
     def _command_for(self, path: Path, run: Run) -> str:
         """Return the command that repeats one run of this hunt, and saves its files."""
         words: list[object] = ["kactors", "hunt", path, "--seeds", f"{run.seed}:{run.seed + 1}"]
-        words += ["--reference"] * self.reference + ["--keep-going"] * self.keep_going
+        if self.reference:
+            words.append("--reference")
+        if self.keep_going:
+            words.append("--keep-going")
         words += [f"--accept={finding.id}" for finding in run.accepted]
-        words += [f"--futures={self.futures}"] * bool(self.futures)
-        words += [f"--detail={self.detail}"] * bool(self.detail)
-        words += [] if self.lean is None else ["--lean" if self.lean else "--no-lean"]
+        if self.futures:
+            words.append(f"--futures={self.futures}")
+        if self.detail:
+            words.append(f"--detail={self.detail}")
+        if self.lean is not None:
+            words.append("--lean" if self.lean else "--no-lean")
         words += [f"--images={image}" for image in self.images]
         return shell_command(*words, *(f"--fault={name}" for name in self.faults))
 

@@ -225,6 +225,6 @@ def run_of(loaded: LoadedScenario, outcome: Outcome) -> Run:
         why=first.why,
         coverage=outcome.coverage.requiring(*outcome.fault_evidence),
         size=(len(outcome.scenario.plan),),
-        detail=outcome.detail + ", lean" * outcome.lean,
+        detail=f"{outcome.detail}, lean" if outcome.lean else outcome.detail,
         exact_because=outcome.scenario.exact_because,
     )

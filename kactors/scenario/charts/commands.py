@@ -58,10 +58,12 @@ def helm_template(chart: Path, options: ChartOptions, api: RenderingApi) -> byte
     arguments = ["template", "--include-crds", "--skip-tests"]
     with _private_folder(chart) as folder:
         if options.deployer is not Deployer.ARGO_CD:
-            arguments += ["--is-upgrade"] * options.is_upgrade
+            if options.is_upgrade:
+                arguments.append("--is-upgrade")
             connected = [*arguments, *_dry_run(chart)]
             # Without this, Helm 3 does not ask for the capabilities. Helm 4 refuses it.
-            connected += ["--validate"] * (helm_version(_helm_for(chart))[0] == 3)
+            if helm_version(_helm_for(chart))[0] == 3:
+                connected.append("--validate")
             log = _run([*connected, "--output-dir=out"], chart, options, api, folder)
             if (output := _documents_in(folder / "out", log)) is not None:
                 return output

@@ -180,7 +180,9 @@ class BusyLoops(Oracle):
     def _on_lines(self, host: str, lines: Sequence[str]) -> None:
         if host in self._lines and lines:
             (count, latest_ns), now_ns = self._lines[host], self.scene.now_ns
-            count = len(lines) + count * (now_ns - latest_ns <= _GAP_NS)
+            if now_ns - latest_ns > _GAP_NS:  # the program has paused, so a new count begins
+                count = 0
+            count += len(lines)
             self._lines[host] = count, now_ns
             if count >= _LINES_MAX:
                 text = f"has printed {count} lines without a pause, the last: "

@@ -45,4 +45,9 @@ def _value_text(value: Any) -> str:
 def _excerpt(text: str, position: int) -> str:
     """Return a short text whole, and of a long one the part around a position."""
     start = max(0, min(position - _LONG // 2, len(text) - _LONG))
-    return "..." * (start > 0) + text[start : start + _LONG] + "..." * (len(text) > start + _LONG)
+    excerpt = text[start : start + _LONG]
+    if start > 0:
+        excerpt = "..." + excerpt
+    if len(text) > start + _LONG:
+        excerpt += "..."
+    return excerpt

@@ -74,7 +74,9 @@ def _lines_for_each(lengths: Sequence[int]) -> int:
 
 def _log_item(axis: Axis, line: LogLine, log: SourceLog) -> str:
     name = f"{log.owner}/{log.container}".rstrip("/")
-    text = printable(line.text[:_WIDTH_MAX]) + "..." * (len(line.text) > _WIDTH_MAX)
+    text = printable(line.text[:_WIDTH_MAX])
+    if len(line.text) > _WIDTH_MAX:
+        text += "..."
     parts = tag("time", f"{line.at_s:.3f} s") + tag("b", escape(name)) + tag("span", escape(text))
     look = "error" if _ERROR.search(line.text) else ""
     return tag("li", parts, class_=look, data_x=f"{axis.x(line.at_s) / WIDTH:.4f}")

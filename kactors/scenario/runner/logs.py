@@ -103,10 +103,12 @@ class SourceLog:
 
     def tail(self) -> LogTail:
         """Return the last lines, shortened to a width."""
-        lines = (
-            LogLine(line.at_s, line.text[:_TAIL_WIDTH] + "..." * (len(line.text) > _TAIL_WIDTH))
-            for line in self.redacted_lines(_TAIL_LINES)
-        )
+        lines = []
+        for line in self.redacted_lines(_TAIL_LINES):
+            text = line.text[:_TAIL_WIDTH]
+            if len(line.text) > _TAIL_WIDTH:
+                text += "..."
+            lines.append(LogLine(line.at_s, text))
         return LogTail(self.name, tuple(lines))
 
 

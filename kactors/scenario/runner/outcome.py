@@ -162,9 +162,12 @@ class Outcome:
     @property
     def detail_text(self) -> str:
         """The level of detail for people, with the reason if it is not the requested one."""
-        reason = self.scenario.exact_because
-        lean = " (lean: no Events and no brief statuses were stored)" * self.lean
-        return f"detail: {self.detail}{f', because {reason}' if reason else ''}{lean}"
+        text = f"detail: {self.detail}"
+        if self.scenario.exact_because:
+            text += f", because {self.scenario.exact_because}"
+        if self.lean:
+            text += " (lean: no Events and no brief statuses were stored)"
+        return text
 
     @property
     def verdict(self) -> Verdict:

@@ -413,7 +413,9 @@ class RunEnvironment:
         """Apply the workload when all nodes are ready, so that pods are distributed."""
         scenario = self.scenario
         held, waiting, setup, begins_s = 0, list[Awaited](), scenario.setup, 0.0
-        limit_s = scenario.come_up_s + scenario.setup_s * bool(setup)
+        limit_s = scenario.come_up_s
+        if setup:
+            limit_s += scenario.setup_s
         for left_s in reversed(range(round(limit_s))):
             view = self.second()
             if scenario.topology.replaced:

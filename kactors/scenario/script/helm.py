@@ -186,9 +186,13 @@ async def _check_ownership(
             is_checked = release.action != "rollback" and obj["kind"] != "Namespace"
             is_foreign = is_checked and _owner_of(stored) != _owner_of(obj)
         if is_foreign:
-            role = " as a hook" * bool(phases_of(stored))
-            text = f"it exists{role}, and cannot be imported into the release"
-            text += ": list it in previous to take it over" * (not role)
+            if phases_of(stored):
+                text = "it exists as a hook, and cannot be imported into the release"
+            else:
+                text = (
+                    "it exists, and cannot be imported into the release: list it in previous to "
+                    "take it over"
+                )
             release.failures.append(Failure("exists", release.action, obj, text))
             foreign.append(obj)
     return is_adopting, foreign

@@ -79,7 +79,8 @@ def key_of(obj: Object) -> tuple[str, str, str]:
     group = version.rpartition("/")[0]
     # Built-in kinds have moved between groups, as Ingress has, and remain the same objects.
     is_foreign = "." in group and not group.endswith(".k8s.io")
-    return obj["kind"] + f".{group}" * is_foreign, namespace, name_of(obj)
+    kind = f"{obj['kind']}.{group}" if is_foreign else obj["kind"]
+    return kind, namespace, name_of(obj)
 
 
 @classes.define

@@ -153,9 +153,9 @@ class Record(Form):
                 arguments[key] = value
                 continue
             if field.name in given:
-                both = dict.fromkeys((given[field.name][0], key))
-                twice = " and ".join(map(repr, both)) + " twice" * (len(both) == 1)
-                raise inner.error(f"{self.key} has {twice}: keep one")
+                first_key = given[field.name][0]
+                keys = f"{key!r} twice" if first_key == key else f"{first_key!r} and {key!r}"
+                raise inner.error(f"{self.key} has {keys}: keep one")
             given[field.name] = (key, inner)
             if value is not None or field.required:
                 arguments[field.name] = field.form.read(value, inner)
@@ -315,7 +315,7 @@ class OneOf(Form):
                 for record in self.records.values()
                 if not any(field.required for field in record.fields)
             ]
-            definitions[self.noun] = {"anyOf": kinds + [{"enum": bare}] * bool(bare)}
+            definitions[self.noun] = {"anyOf": [*kinds, {"enum": bare}] if bare else kinds}
         return {"$ref": f"#/definitions/{self.noun}"}
 
     def _kind_schema(self, record: Record, definitions: dict[str, Schema]) -> Schema:

@@ -184,7 +184,8 @@ class Count(Form):
         """Return the number."""
         number = _number_in(value)
         if number is None or number != int(number) or (number < 0 and not self._signed):
-            raise place.refuse(value, "give a whole number" + ", 0 or more" * (not self._signed))
+            remedy = "give a whole number" if self._signed else "give a whole number, 0 or more"
+            raise place.refuse(value, remedy)
         return int(number)
 
     def schema(self, definitions: dict[str, Schema]) -> Schema:

@@ -18,7 +18,9 @@ def shown(value: object) -> str:
         fields = list(value._asdict().items())
     elif isinstance(value, (list, tuple)):
         items = ", ".join(map(shown, value))
-        return f"[{items}]" if isinstance(value, list) else f"({items}{',' * (len(value) == 1)})"
+        if isinstance(value, list):
+            return f"[{items}]"
+        return f"({items},)" if len(value) == 1 else f"({items})"
     else:
         return repr(value)
     return f"{cls.__name__}({', '.join(f'{name}={shown(part)}' for name, part in fields)})"

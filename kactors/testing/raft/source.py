@@ -175,8 +175,10 @@ class RaftSource(SubjectSource):
         except NoViolation:
             return f"{failed.outcome.violation}\n{_NOT_REPEATED}"
         lines = [self._with_size(str(failure), failed.schedule), ""]
-        lines += [_CHECK_FAILED] * (failed.number < 0)
-        lines += [f"Again: {failed.command}"] * bool(failed.command)
+        if failed.number < 0:
+            lines.append(_CHECK_FAILED)
+        if failed.command:
+            lines.append(f"Again: {failed.command}")
         lines += [f"The whole schedule again: {self.command_of(seed, failed.number)} --no-shrink"]
         text = "\n".join(lines)
         if failure.page is not None:
@@ -188,18 +190,25 @@ class RaftSource(SubjectSource):
         """Return the command that draws and runs one schedule of a hunt."""
         scope = self.scope
         words = ["kactors", "raft", "replay", str(abs(number))]
-        words += ["--seed", str(seed)] * (number >= 0)
+        if number >= 0:
+            words += ["--seed", str(seed)]
         if self.implementation:
             words += ["--implementation", self.implementation]
         if scope.members:
             words += ["--members", f"{scope.members[0]}:{scope.members[-1]}"]
         if scope.faults:
             words += ["--fault", ",".join(kind.label for kind in scope.faults)]
-        is_aimed = scope.aims(number, load_implementation(self.implementation))
-        words += ["--only", "safety"] * scope.safety_only + ["--aimed"] * is_aimed
-        words += ["--check"] * (number < 0) + [f"--known={text}" for text in scope.known]
+        if scope.safety_only:
+            words += ["--only", "safety"]
+        if scope.aims(number, load_implementation(self.implementation)):
+            words.append("--aimed")
+        if number < 0:
+            words.append("--check")
+        words += [f"--known={text}" for text in scope.known]
         words += [f"--accept={value}" for value in scope.accepted]
-        return join(words + ["--spec"] * scope.specification)
+        if scope.specification:
+            words.append("--spec")
+        return join(words)
 
     def can_affect(self, kind: Kind) -> bool:
         """Return whether a kind of fault can have an effect on the implementation at all."""

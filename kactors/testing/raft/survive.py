@@ -140,8 +140,9 @@ def explain(
     diagnose = getattr(implementation, "diagnose", None)
     cause, damage = ("", "") if diagnose is None else diagnose(recorder, outcome)
     details = _details(recorder, implementation, outcome, violation, has_cause=bool(cause))
-    details += [damage] * bool(damage)
-    opening = f"{cause}\n\n" * bool(cause)
+    if damage:
+        details.append(damage)
+    opening = f"{cause}\n\n" if cause else ""
     limits = [f"Warning: {sentence.removesuffix('.')}." for sentence in outcome.limits]
     # Each failure that a hunt tells apart has its own file.
     signature = refined(violation.invariant, violation.place)
@@ -153,7 +154,7 @@ def explain(
         implementation,
         title=str(violation),
         schedule=str(schedule),
-        details=[cause] * bool(cause) + details + limits,
+        details=[cause, *details, *limits] if cause else [*details, *limits],
     )
     try:
         page.parent.mkdir(parents=True, exist_ok=True)
@@ -163,7 +164,9 @@ def explain(
         # The finding is worth more than its picture.
         drawn = f"The run cannot be drawn in {page.parent}: {problem.strerror}"
         page = None
-    paragraphs = "".join(f"{paragraph}\n\n" for paragraph in details + limits * with_limits)
+    if with_limits:
+        details += limits
+    paragraphs = "".join(f"{paragraph}\n\n" for paragraph in details)
     name = signature
     if violation.is_exception:
         name = refined(violation.cause["exception"], violation.place)
@@ -213,7 +216,8 @@ def _code_to_reproduce(implementation: Implementation) -> str:
         return f"survives(schedule, {implementation.expression})"
     # A class would be called without arguments, and so give another implementation.
     cls = type(implementation)
-    return f"survives(schedule, {cls.__name__}{'(...)' * bool(inspect.signature(cls).parameters)})"
+    arguments = "(...)" if inspect.signature(cls).parameters else ""
+    return f"survives(schedule, {cls.__name__}{arguments})"
 
 
 def headline(name: str, violation: Violation) -> str:

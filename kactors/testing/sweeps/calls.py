@@ -148,7 +148,9 @@ class Call:
             lines = self._simulation.waiting()
             lines = [line for line in lines if _IN_KACTORS not in line] or lines
             counts = Counter(sorted(lines, key=lambda line: not line.startswith(f"{CLIENT}:")))
-            lines = [line + f" ({count} times)" * (count > 1) for line, count in counts.items()]
+            lines = [
+                f"{line} ({count} times)" if count > 1 else line for line, count in counts.items()
+            ]
             if hidden := sum(list(counts.values())[_WAITS_SHOWN:]):
                 lines[_WAITS_SHOWN:] = [f"and {hidden} more"]
             waits = "".join(f"\n    {line}" for line in lines)

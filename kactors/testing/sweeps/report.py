@@ -84,11 +84,12 @@ class Report:
 
     def text(self, *, with_message: bool = True) -> str:
         """Return the headline, the error's message, and the events around each cause."""
-        rows = [
-            (time, host, text + f"  ({count} times)" * (count > 1 and bool(text)))
-            for (time, host, text), equal in groupby(self._rows_near_causes())
-            for count in (len([*equal]),)
-        ]
+        rows = []
+        for (time, host, text), repetitions in groupby(self._rows_near_causes()):
+            count = len(list(repetitions))
+            if count > 1 and text:
+                text += f"  ({count} times)"
+            rows.append((time, host, text))
         width = max((len(host) for _, host, _ in rows), default=0)
         lines = (f"{time:>12}  {host:{width}}  {text}".rstrip() for time, host, text in rows)
         message = f":\n{indent(self.failure.message, '    ')}" if with_message else "."
@@ -115,7 +116,7 @@ class Report:
         first = max(0, min(self.causes, default=len(events)) - _ROWS_MAX // 2)
         shown = range(first, min(len(events), first + _ROWS_MAX))
         part = f"events {shown.start + 1:,} to {shown.stop:,} of {len(events):,}"
-        link = ' <a href="#cause">Go to the cause.</a>' * bool(self.causes)
+        link = ' <a href="#cause">Go to the cause.</a>' if self.causes else ""
         logs = "".join(
             f"<h2>Output of {_html(name)}</h2>\n<pre>{_html(log[-_LOG_LENGTH:])}</pre>\n"
             for name, log in failure.logs.items()
@@ -134,11 +135,11 @@ class Report:
         event = self.failure.events[index]
         time = f"<td>{_time_of(event)}</td>"
         if index in self.causes:
-            anchor = ' id="cause"' * (index == min(self.causes))
+            anchor = ' id="cause"' if index == min(self.causes) else ""
             cell = f'<td colspan="{len(hosts)}">{_html(self.causes[index])}</td>'
             return f'<tr class="remark cause"{anchor}>{time}{cell}</tr>\n'
         text = f"{_html(event.action)}<small>{_html(event.place)}</small>"
-        cells = "".join(f"<td>{text * (host == event.host)}</td>" for host in hosts)
+        cells = "".join(f"<td>{text}</td>" if host == event.host else "<td></td>" for host in hosts)
         style = "" if event.kind else ' class="remark"'
         return f"<tr{style}>{time}{cells}</tr>\n"
 

@@ -228,7 +228,8 @@ class Run:
         self._timeline.remark(CLIENT, f"begins the {part}")
         call = Call(self._world, part, function).wait(self._test.timeout, extension)
         if call.is_done:
-            self._timeline.remark(CLIENT, f"ends the {part}{' with an error' * bool(call.error)}")
+            ending = " with an error" if call.error else ""
+            self._timeline.remark(CLIENT, f"ends the {part}{ending}")
         self._errors[part] = call.error
         return call
 

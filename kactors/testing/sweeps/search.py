@@ -75,15 +75,19 @@ class SweepResult:
             return "tried no fault"
         kinds = f"{counted(len(self.kinds), 'kind')} of fault"
         points, runs = counted(self.points, "point"), counted(self.faults, "run")
-        text = f"tried {'all ' * (self.points > 1)}{points} with {kinds} in {runs}"
+        all_points = f"all {points}" if self.points > 1 else points
+        text = f"tried {all_points} with {kinds} in {runs}"
         if self.faults_tried < self.faults:
             share = f"{self.faults_tried:,} of the {self.faults:,} faults"
             core = "all" if self.core_tried == self.core else f"only {self.core_tried:,} of the"
             text = f"tried {share} that fit {points}, with {core} {self.core:,} of its core"
         if self.second_faults:
             text += f", and {self.second_faults_tried:,} of {self.second_faults:,} second faults"
-        unchecked = "1 run was" if self.unchecked == 1 else f"{self.unchecked:,} runs were"
-        return text + f"; {unchecked} not checked" * bool(self.unchecked)
+        if self.unchecked == 1:
+            text += "; 1 run was not checked"
+        elif self.unchecked:
+            text += f"; {self.unchecked:,} runs were not checked"
+        return text
 
 
 class Runs:

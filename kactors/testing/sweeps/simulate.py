@@ -200,7 +200,7 @@ class SeededTest(Subject[Token, SeedOutcome]):
         tick = f"messages arrived together every {kernel.timing.tick_ns / 1e6:g} ms"
         many = [f"there were the {len(causes)} delays that the timeline marks"]
         delays = many if len(causes) > _DELAYS_NAMED else causes.values()
-        reasons = listed((*[tick] * (TICKS in schedule.kept), *delays))
+        reasons = listed([tick, *delays] if TICKS in schedule.kept else delays)
         opening = f", {reasons}. Then" if reasons else " and no delay at all,"
         failure = failure_of("test", error, timeline.events, world)
         return outcome, Report(failure, f"With seed {schedule.seed}{opening}", causes, remark)

@@ -241,7 +241,9 @@ class ProgressPhase:
         if not self._is_prompt:  # it may step back, and then send, one entry with each heartbeat
             return (last + 50) * (_ROUND_TRIP_NS + heartbeat) + last * heartbeat
         entries = last - min(process.machine.index for process in self.core)
-        return entries * _ROUND_TRIP_NS + bool(entries) * _SNAPSHOT_HEARTBEATS * heartbeat
+        if not entries:
+            return 0
+        return entries * _ROUND_TRIP_NS + _SNAPSHOT_HEARTBEATS * heartbeat
 
     def _report(self, goal: Progress, problem: str) -> None:
         others = "".join(f", member {member} was {how}" for member, how in self.outages.items())

@@ -38,11 +38,17 @@ def forgetful_election(members: int, seed: int, term_ms: int = 0) -> Schedule:
         term_ms: the time for which the first leader commits entries.
     """
     down = [RaftFault(Kind.LONG_BOUNCE, Target.ANY, span_ms=_FOREVER_MS)] * ((members - 1) // 2)
+    if term_ms:
+        # Some fault has to wait for the election, so that the time counts from there.
+        first_term = [
+            RaftFault(Kind.BURST, when=Moment.ELECTION),
+            RaftFault(Kind.HEAL, after_ms=term_ms),
+        ]
+    else:
+        first_term = [RaftFault(Kind.HEAL, when=Moment.ELECTION)]
     faults = (
         *down,
-        # Some fault has to wait for the election, so that the time counts from there.
-        *[RaftFault(Kind.BURST, when=Moment.ELECTION)] * bool(term_ms),
-        RaftFault(Kind.HEAL, after_ms=term_ms, when=None if term_ms else Moment.ELECTION),
+        *first_term,
         RaftFault(Kind.ISOLATE, span_ms=_FOREVER_MS),
         RaftFault(Kind.DROP),
         RaftFault(Kind.BOUNCE_ALL),

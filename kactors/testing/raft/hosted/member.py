@@ -368,7 +368,9 @@ class Life:
             if not glue.takes_answer or result is False or isinstance(result, Exception):
                 answer(result)
 
-        command = [f"r{number % REGISTERS}"] * glue.has_keys + [command_text(number)]
+        command = [command_text(number)]
+        if glue.has_keys:
+            command.insert(0, f"r{number % REGISTERS}")
         options = {"answer": answer} if glue.takes_answer else {}
         self.call(partial(glue.submit, self.node, *command, **options), returned)
         return True

@@ -209,7 +209,9 @@ class Promises:
             return False
         first = self._states[0].term
         vote = "with which it had led" if is_own else f"that it had sent to member {candidate} in"
-        text = f"in term {first}, " * (first < term) + f"without the vote {vote} term {term}"
+        text = f"without the vote {vote} term {term}"
+        if first < term:
+            text = f"in term {first}, {text}"
         self._report(Durability.VOTE, term, text)
         return True
 

@@ -129,7 +129,8 @@ def _role_stretches(
         if (stretch := present.get(event.member)) is not None:
             if event.kind == "view" and event.detail[:4] == stretch.view[:4]:
                 continue  # a longer log is no new period
-            stretches += [attrs.evolve(stretch, end=at)] * (count >= 0)
+            if count >= 0:
+                stretches.append(attrs.evolve(stretch, end=at))
             del present[event.member]
         if event.kind == "view":
             present[event.member] = Stretch(event.member, at, width, event.detail)

@@ -92,8 +92,10 @@ def _wait_of(member: ClassMember, source: TimeSource, leader: int = 0) -> float 
         # A pre-vote changes no term, but it is sent to more members than the leader.
         if asked is None and output and any(to != leader for to, _ in output.messages):
             asked = span
-        if asked is not None and span > 30 * asked + 30 * (source is TimeSource.CALLS):
-            break
+        if asked is not None:
+            waited = asked + 1 if source is TimeSource.CALLS else asked
+            if span > 30 * waited:
+                break
     return asked
 
 

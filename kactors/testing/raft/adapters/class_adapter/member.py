@@ -183,9 +183,12 @@ class ClassMember:
         )
         parts = [f"member {self._member} is created with ({arguments})"]
         parts += [f"{key} in {path}" for key, path in state_paths(self.raft).items()]
-        parts += [f"outgoing messages in {self._outbox}"] * bool(self._outbox)
+        if self._outbox:
+            parts.append(f"outgoing messages in {self._outbox}")
         parts += [f"time to {ClientMethod(self.tick_method)}", f"messages to {self._receive}"]
-        parts += [f"commands to {self._propose}", *[f"reads to {self._read}"] * bool(self._read)]
+        parts.append(f"commands to {self._propose}")
+        if self._read:
+            parts.append(f"reads to {self._read}")
         return ", ".join(parts)
 
     def _call(self, method: Callable[..., Any], *arguments: Any, **named: Any) -> Any:

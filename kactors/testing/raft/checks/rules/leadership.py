@@ -323,7 +323,9 @@ class LeaderRules:
     def _check_commit_is_made(self, view: MemberView) -> None:
         def index_of(voter: int) -> int:
             peer = self.peers.get(voter)
-            return self._durable_index if peer is None else peer.counted * peer.is_reliable
+            if peer is None:
+                return self._durable_index
+            return peer.counted if peer.is_reliable else 0
 
         index = agreed(view, index_of)
         if index > view.commit_index and index >= self._opening_index:

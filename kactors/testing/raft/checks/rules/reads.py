@@ -95,7 +95,9 @@ class ReadRules:
 
         def round_of(voter: int) -> int:
             peer = self._peers.get(voter)
-            return _ALL_ROUNDS if peer is None else peer.counted_round * peer.is_reliable
+            if peer is None:
+                return _ALL_ROUNDS
+            return peer.counted_round if peer.is_reliable else 0
 
         confirmed = agreed(view, round_of)
         for read, number in self._waiting.items():
