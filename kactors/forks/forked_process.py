@@ -1,6 +1,19 @@
-"""Functions that run in a fork of this process, isolated from its memory and its crashes.
+"""Calls functions in forks of this process, isolated from its memory and its crashes.
 
-Results are pickled and returned through a pipe.
+A fork, called a *copy* here, starts with all the state of this process. So a search can set up an
+expensive simulation once and continue it in many ways, and the function can be any closure. Only
+the result has to be pickled: it comes back through a pipe.
+
+A call ends in one of three ways. The function's result is returned. Its exception is raised again
+in the parent. Or, if the process has died, a `Death` is *returned*, because a crash of the code
+under test is a result that the caller has to report.
+
+`Copy` is one such process. `in_copy` makes one call and waits for it, `in_copy_with_progress` also
+relays progress and Ctrl-C, and `in_copies` makes many calls concurrently. The worker processes of
+`kactors.search.workers` use the same functions for their pipes and signals.
+
+No copy outlives its parent. A copy ignores Ctrl-C and SIGTERM, and leaves it to the parent to kill
+it. If the parent itself is killed, `end_with_parent` makes the kernel end the copy.
 """
 
 import gc
@@ -27,9 +40,9 @@ from kactors.system.signals import uninterrupted
 
 T = TypeVar("T")
 Progress = Callable[[str], bool]
-"""Receives the present activity; returns whether Ctrl-C or the time limit has ended the command."""
+"""A callback that shows the present activity, and returns True if the work must stop."""
 
-#: The time in which a fork that is interrupted has to return what it has.
+#: The seconds that an interrupted fork gets to return a partial result, before it is killed.
 _WIND_UP_S: Final = 10
 #: The attribute in which an exception keeps its `users_lines`, because pickle drops tracebacks.
 _LINES: Final = "_kactors_lines"
@@ -43,7 +56,10 @@ class Death:
 
 
 class PipeClosed(Exception):
-    """The process at the other end has ended; an `EOFError` could be its function's own."""
+    """The process at the other end of a pipe has ended.
+
+    This is not an `EOFError`, because the function in that process may raise one of its own.
+    """
 
 
 class _Pickler(ForkingPickler):
@@ -52,9 +68,12 @@ class _Pickler(ForkingPickler):
     def reducer_override(self, value: Any) -> Any:
         if not isinstance(value, Exception):
             return NotImplemented
+        # Pickle restores an exception by calling its class with its `args`, and so does `copy`. If
+        # that works, NotImplemented selects the usual way.
         with suppress(Exception):  # whatever a user's constructor raises
             if shallow_copy(value).args == value.args:
                 return NotImplemented
+        # Otherwise, create the exception without calling `__init__`, and set its attributes.
         return type(value).__new__, (type(value),), vars(value) | {"args": value.args}
 
 
@@ -72,21 +91,28 @@ class Copy(Generic[T]):
     def __init__(self, function: Callable[[], T]) -> None:
         context = multiprocessing.get_context("fork")
         self.pipe, child_end = context.Pipe(duplex=False)
-        silent, self._held = context.Pipe(duplex=False)
+        # Nothing is ever sent through this second pipe. The parent holds its writing end open, so
+        # the child sees it close when the parent ends, however that happens.
+        parent_watch, self._parent_alive = context.Pipe(duplex=False)
 
         def work() -> None:
-            self._held.close()
-            # A collection would write to every inherited object, and so copy all memory. While
-            # programs run it is disabled, and which of their objects are collected must not change.
+            self._parent_alive.close()  # the child's inherited end would keep the pipe open
+            # A garbage collection would write to every inherited object, and so make the kernel
+            # copy all memory. Freezing exempts these objects. If the collector is disabled,
+            # simulated programs are running, and freezing would change which of their objects are
+            # collected later.
             if gc.isenabled():
                 gc.freeze()
             leave_signals_to_parent()
-            end_with_parent(silent.fileno())
-            send(child_end, lambda: (function(),))
+            end_with_parent(parent_watch.fileno())
+            send(child_end, lambda: [function()])  # a series of one result
 
         self._process = context.Process(target=work)
+        # Ctrl-C is put off while the process starts, and raised at the end of the inner block. The
+        # caller then has no `Copy` to kill, so it is killed here. The inner block also closes the
+        # child's ends of both pipes in this process.
         with ExitStack() as if_interrupted:
-            with uninterrupted(), child_end, silent, platforms.forking():
+            with uninterrupted(), child_end, parent_watch, platforms.forking():
                 self._process.start()
                 if_interrupted.callback(self.kill)
             self.pid = self._process.pid
@@ -101,7 +127,7 @@ class Copy(Generic[T]):
         Raises:
             Exception: the exception of the function, with a note of its traceback.
         """
-        with self.pipe, self._held:
+        with self.pipe, self._parent_alive:
             try:
                 if timeout_s is not None and not self.pipe.poll(timeout_s):
                     self.kill()
@@ -120,7 +146,7 @@ class Copy(Generic[T]):
     def kill(self) -> None:
         """Kill the process; no error if it has ended."""
         self.pipe.close()
-        self._held.close()
+        self._parent_alive.close()
         self._process.kill()
         self._process.join()
 
@@ -135,41 +161,45 @@ def in_copy(function: Callable[[], T], timeout_s: float | None = None) -> T | De
     Raises:
         Exception: the exception of the function, with a note of its traceback.
     """
-    preload()
+    preload()  # import here once what each fork would otherwise import on demand
     return Copy(function).result(timeout_s)
 
 
 def in_copy_with_progress(function: Callable[[Progress], T], progress: Progress) -> T | Death:
-    """Call a function in a fork, with the progress and the interrupts of this process.
+    """Call a function in a fork, and relay its progress and the interrupts of this process.
 
-    A `KeyboardInterrupt` is raised in the function, which may catch it and return what it has.
+    The function gets a callback, each call of which is carried out by ``progress`` in this process.
+    If this process gets a `KeyboardInterrupt`, one is raised in the function, too, which may catch
+    it and return a partial result.
 
     Raises:
         Exception: the exception of the function, with a note of its traceback.
         KeyboardInterrupt: the function has not caught it.
     """
-    ours, theirs = multiprocessing.Pipe()
+    parent_end, child_end = multiprocessing.Pipe()
 
-    def ask(activity: str) -> bool:
-        theirs.send(activity)
-        return bool(theirs.recv())
+    def relay_progress(activity: str) -> bool:
+        child_end.send(activity)
+        return bool(child_end.recv())
 
     def work() -> T | Death:
-        # Ctrl-C would reach the fork twice, from the terminal and from here.
+        # The parent passes an interrupt on as SIGALRM, which raises KeyboardInterrupt here. With
+        # SIGINT, Ctrl-C would arrive twice: from the terminal and from the parent.
         with suppress(KeyboardInterrupt):
             signal.signal(signal.SIGALRM, signal.default_int_handler)
             try:
-                return function(ask)
+                return function(relay_progress)
             finally:
                 signal.signal(signal.SIGALRM, signal.SIG_IGN)
         return Death("was interrupted")
 
-    with ours, theirs, ExitStack() as cleanup:
+    with parent_end, child_end, ExitStack() as cleanup:
         copy = Copy(work)
         cleanup.callback(copy.kill)
         try:
-            while copy.pipe not in wait([copy.pipe, ours]):
-                ours.send(progress(ours.recv()))
+            # Answer the calls of the callback until the result is there.
+            while copy.pipe not in wait([copy.pipe, parent_end]):
+                parent_end.send(progress(parent_end.recv()))
         except KeyboardInterrupt:
             assert copy.pid is not None, "it has started"
             os.kill(copy.pid, signal.SIGALRM)
@@ -182,7 +212,7 @@ def in_copy_with_progress(function: Callable[[Progress], T], progress: Progress)
 def leave_signals_to_parent() -> None:
     """Ignore Ctrl-C and SIGTERM, which the parent handles by killing this process."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])  # the fork server blocks it
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])  # blocked in a fork server
     # A handler, unlike SIG_IGN, is not inherited by programs that this process starts.
     signal.signal(signal.SIGTERM, lambda _number, _frame: None)
 
@@ -197,26 +227,31 @@ def end_with_parent(pipe: int, *, group: bool = False) -> None:
             to.
         group: whether to kill the whole process group.
     """
+    # As for kill(2), a negative number means a process group.
     platforms.kill_on_input(pipe, -os.getpgrp() if group else os.getpid())
     poll = select.poll()
     poll.register(pipe, select.POLLHUP)  # macOS reports only what is asked for
-    if poll.poll(0):  # it had ended before
+    if poll.poll(0):  # the parent had ended before the signal was set up
         os._exit(1)
 
 
 def send(pipe: Connection, function: Callable[[], Iterable[Any]]) -> None:
-    """Send the results of a generator function, or the exception that ends it."""
+    """Send each result that a function yields, or the exception that ends it, to `receive`.
+
+    Each message is a pair of a result and an exception, of which at most one is not None.
+    """
     with pipe:
         try:
             for result in function():
                 pipe.send_bytes(_Pickler.dumps((result, None)))
         except Exception as problem:  # noqa: BLE001 - raised again by the receiving process
             problem.add_note("in a worker:\n" + traceback.format_exc())
-            vars(problem)[_LINES] = users_lines(problem.__cause__ or problem) or users_lines(
-                problem
-            )
+            # If kactors has wrapped an error of the user's code, the cause has the better lines.
+            lines = users_lines(problem.__cause__) if problem.__cause__ else []
+            vars(problem)[_LINES] = lines or users_lines(problem)
             pipe.send_bytes(_Pickler.dumps((None, problem)))
         except SystemExit as problem:
+            # The exit status alone would not tell the user which line has ended the process.
             if lines := users_lines(problem):
                 why = f"called sys.exit({problem.code!r}) in {file_and_line(*lines[-1])}"
                 pipe.send_bytes(_Pickler.dumps((Death(why), None)))
@@ -224,7 +259,11 @@ def send(pipe: Connection, function: Callable[[], Iterable[Any]]) -> None:
 
 
 def users_lines(problem: BaseException) -> list[tuple[str, int]]:
-    """Return the user's files and lines that an exception has passed, also in other processes."""
+    """Return the files and lines of the user's code in a traceback, the innermost last.
+
+    The user's code is all that does not belong to kactors, Python or an installed package. For an
+    exception from a fork, the lines that it has passed there are included.
+    """
     from kactors.runtime.frames import is_users  # --help must not load the runtime
 
     calls = traceback.walk_tb(problem.__traceback__)
@@ -251,7 +290,7 @@ def receive(pipe: Connection) -> Any:
 
 
 def death_of(status: int | None) -> str:
-    """Return a description of an exit status."""
+    """Describe how a process has ended; a negative status is the number of a signal."""
     if status is None or status >= 0:
         return f"ended with status {status}"
     try:
@@ -269,14 +308,24 @@ def in_copies(
 
     Results are yielded as soon as they are available. Closing the generator kills the running
     processes, after a call of ``on_unfinished`` for each.
+
+    Args:
+        functions: the functions; each is taken from the iterable only when a process is free.
+        processes: the maximum number of forks at a time.
+        on_unfinished: called with the index of a function that is about to be killed, and with a
+            callable that returns the line of the user's code at which it is, to locate an endless
+            loop.
     """
-    waiting, probe = enumerate(functions), StackProbe()
+    waiting = enumerate(functions)
+    probe = StackProbe()  # lets this process ask a fork for its stack
+    # The index and the process of each running function, by the pipe of its result.
     running: dict[Any, tuple[int, Copy[T]]] = {}
     try:
         while True:
             while len(running) < processes and (following := next(waiting, None)) is not None:
-                copy = Copy[T](partial(probe.call, following[1]))
-                running[copy.pipe] = (following[0], copy)
+                number, function = following
+                copy = Copy[T](partial(probe.call, function))
+                running[copy.pipe] = (number, copy)
             if not running:
                 return
             for pipe in wait(list(running)):

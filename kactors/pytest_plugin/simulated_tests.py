@@ -1,8 +1,25 @@
-"""Runs tests together with their fixtures on a simulated host, once for each seed; see ADR 58.
+"""Runs pytest tests together with their fixtures on a simulated host, once for each seed.
 
-pytest sets up, calls and reports such a test once, as any other. Its call is the search, and each
-run of that takes the test through its setup, call and teardown within a world. So pytest-asyncio,
-anyio, aiohttp and unittest create their loops as always, and get simulated ones.
+A *world* is one simulation, with virtual time and a simulated network. Its seed decides the order
+of threads, tasks and messages. A *search* runs a test in a new world for each of many seeds, to
+find one with which it fails.
+
+pytest sets up, calls and reports such a test once, like any other. `ItemRuns` replaces that call
+with the search, and each run of the search takes the test through its real setup, call and teardown
+within a world. So pytest-asyncio, anyio, aiohttp and unittest create their event loops as always,
+and get simulated ones. Fixtures with a wider scope than the function are *shared*: where possible,
+`SharedFixtures` creates them once, outside of all worlds.
+
+There are two kinds of tests:
+
+* An *isolated* test is an ordinary one, chosen with ``--kactors-simulate`` or the marker
+  ``kactors_simulate``. It was not written to be repeated, so its seeds run in forked processes. If
+  it needs something that is not simulated, it is skipped with a warning.
+* A *decorated* test has ``@simulate``, which stores its settings in the attribute `SETTINGS` of the
+  function. Its seeds run in this process. If its fixtures do not work in a world, they are created
+  once on the real machine, and only the test's body is simulated.
+
+ADR 58 gives the reasons for this design.
 """
 
 import inspect
@@ -35,7 +52,8 @@ from kactors.testing.sweeps.calls import RUNNING_CALL, is_beside_actors, is_skip
 from kactors.testing.sweeps.simulate import SeededTest, Settings, search_seeds
 
 _MARKER: Final = "kactors_simulate"
-#: The decorator has made a plain function of the test, which runs on the loop of its fixtures.
+#: A filter for a warning of pytest-asyncio that does not apply: `simulate` wraps an async test in a
+#: plain function, but still runs it on the loop of its fixtures.
 _NOT_ASYNC: Final = "ignore:.* is marked with '@pytest.mark.asyncio' but it is not an async"
 _SHARES_FIXTURES: Final = (
     "The fixtures of this test do not work on a simulated host, so all seeds have shared them, and "
@@ -45,7 +63,11 @@ _SHARES_FIXTURES: Final = (
 
 @contextmanager
 def simulated_locks() -> Iterator[None]:
-    """Let the locks that are created meanwhile block the threads of programs in virtual time."""
+    """Make the locks that are created in this context usable within a world.
+
+    A shared fixture is created outside of all worlds. With a real lock, a simulated thread that
+    waits for it would block the whole simulation.
+    """
     patches.install()
     file_patches.install()
     before, current.simulates_locks = current.simulates_locks, True
@@ -61,12 +83,18 @@ class SimulatedTests:
     def __init__(self, config: pytest.Config, items: Iterable[pytest.Item]) -> None:
         self._items = set(items)
         self._fixtures = SharedFixtures()
+        # The runs of the test that pytest is running now, if it is one of ours.
         self._runs: ItemRuns | None = None
+        # The virtual times at which the runs in this process have ended; see `IsolatedTest`.
         self._ends_ns: list[int] = []
         self._test_modules = {getattr(item, "module", None) for item in self._items}
-        self._watched: tuple[ModuleType | None, SharedState] = None, SharedState()
+        # The objects that a run must not change unnoticed. The tests of one module share them.
+        self._watched_state = SharedState()
+        self._watched_module: ModuleType | None = None
         config.pluginmanager.register(self._fixtures)
-        # Not for the decorator alone, whose stored replays and ids would change.
+        # The project's packages count as the user's code even if they are installed. This is left
+        # out if all tests are decorated, because it would change their saved replays and the ids of
+        # their failures.
         if any(SETTINGS not in item.keywords for item in self._items):
             OWN_PACKAGES.update(
                 packages_of_project(config.rootpath), config.getini("kactors_packages")
@@ -95,29 +123,27 @@ class SimulatedTests:
     def pytest_runtest_makereport(
         self, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-        """Show a report to the run in which it is made."""
+        """Pass each report to the run under way, which learns of its errors from it."""
         report = yield
         if self._runs is not None:
             self._runs.note_report(report, call)
         return report
 
     def _search_isolated(self, item: Any, runs: ItemRuns) -> None:
-        """Search the seeds of an unedited test, which may change global variables."""
+        """Search the seeds of an isolated test, which may change global variables."""
         __tracebackhide__ = True
+        # The caller has the session's options, and receives the verdict.
         caller, settings = Caller.current(), _settings_of(item)
         if not isinstance(item, pytest.Function):
-            _leave_out(item, caller, "it is no Python function")
+            _leave_out(item, caller, "it is not a Python function")
         # The limit of pytest-timeout is meant for one run, in real time.
         if cancel := getattr(item.config.hook, "pytest_timeout_cancel_timer", None):
             cancel(item=item)
-        values = _prepare(item, runs, self._fixtures)
-        if self._watched[0] is not item.module:
-            self._watched = item.module, SharedState()
-        modules = [one for one in users_modules() if one not in self._test_modules]
-        parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
-        state = self._watched[1]
-        state.watch([*map(vars, (item.module, *modules)), item.cls, *values, *parameters])
+        fixture_values = _prepare(item, runs, self._fixtures)
+        state = self._watch_shared_state(item, fixture_values)
         test = IsolatedTest(runs.run, settings, caller, runs.around, state, self._ends_ns)
+        # Threads do not switch within installed packages. Note which of them seem to be under test,
+        # so that the user can be told.
         LIKELY_SUBJECTS.update(likely_subjects(item.module))
         try:
             test.search(item.name)
@@ -128,25 +154,42 @@ class SimulatedTests:
             LIKELY_SUBJECTS.clear()
         self._warn_of_files()
 
+    def _watch_shared_state(self, item: Any, fixture_values: list[object]) -> SharedState:
+        """Record the state of the objects that outlive a run of a test.
+
+        One forked process runs seed after seed, until a run changes any of these objects.
+        """
+        if self._watched_module is not item.module:
+            self._watched_module, self._watched_state = item.module, SharedState()
+        modules = [item.module]
+        modules += [module for module in users_modules() if module not in self._test_modules]
+        parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
+        self._watched_state.watch([*map(vars, modules), item.cls, *fixture_values, *parameters])
+        return self._watched_state
+
     def _search_decorated(self, item: Any, runs: ItemRuns) -> None:
         """Search the seeds of a test with `simulate`, whose global variables last through them."""
         __tracebackhide__ = True
         caller, settings = Caller.current(), getattr(item.obj, SETTINGS)
         test = _DecoratedRuns(item, runs, self._fixtures, settings)
-        with suppress(NeedsMachine):
+        with suppress(NeedsMachine):  # `test.obstacle` then has the reason
             search_seeds(SeededTest(test.run, settings, caller, test.around), item.name)
         if test.obstacle:
             with runs.around():
-                runs.run()  # on the real machine, where the decorator searches by itself
+                # The fixtures are set up on the real machine. The decorator sees that it is not
+                # within a run, and so searches the seeds of the test's body by itself.
+                runs.run()
             text = f"{_SHARES_FIXTURES}: {test.obstacle}"
             warnings.warn(Notice("not-simulated", text, feature="fixtures"), UntestedWarning, 1)
         self._warn_of_files()
 
     def _warn_of_files(self) -> None:
+        """Warn about the folders of shared fixtures that were not restored between the runs."""
         for folder in self._fixtures.files.unrestored():
             text = (
-                f"Seeds may have seen each other's files in {folder}, which is too large to be put "
-                "back, or seems to belong to a running server."
+                f"Seeds may have seen each other's files in {folder}, which is too large to be "
+                "restored, or seems to belong to a running server. If the test writes there, "
+                "create the folder in a fixture with the scope 'function'."
             )
             warnings.warn(Notice("not-simulated", text, feature="files"), UntestedWarning, 1)
 
@@ -156,7 +199,12 @@ class _DecoratedRuns:
     """The runs of a test with `simulate`, which all take place in this process.
 
     Attributes:
-        obstacle: the error that has kept the fixtures from working in the first world.
+        obstacle: the error that has kept the fixtures from working in the first world; empty if
+            they work.
+        _is_first: True until the first run has ended.
+        _is_beside_actors: True for an async test with the parameter ``system``. It runs as a task
+            of a host's actor system. Any other test runs as a *program*: a simulated process with
+            its own files and environment variables.
     """
 
     _item: Any
@@ -172,14 +220,17 @@ class _DecoratedRuns:
 
     @contextmanager
     def around(self) -> Iterator[None]:
-        """Return the context of a run; raise `NeedsMachine` after one that has met an obstacle."""
+        """Enclose a run and its world; raise `NeedsMachine` if the run has met an obstacle."""
         __tracebackhide__ = True
         if not self._is_first:
-            self._fixtures.files.restore()  # or `_prepare` would keep those of the latest run
+            # Otherwise `_prepare` would take the files of the previous run for the initial ones.
+            self._fixtures.files.restore()
+        # A shared fixture that the previous run has changed is torn down, and created again.
         if self._is_first or self._fixtures.end_changed():
             _prepare(self._item, self._runs, self._fixtures)
             self._fixtures.watch()
-        # Beside actors, a test would see neither the files nor the environment of a program.
+        # A test beside actors would not see the files and variables that fixtures set up within a
+        # program, so its fixtures are set up here, outside of the world.
         outside = self._runs.with_fixtures() if self._is_beside_actors else nullcontext()
         try:
             with self._runs.around(), outside:
@@ -190,8 +241,9 @@ class _DecoratedRuns:
             raise NeedsMachine(self.obstacle)
 
     def run(self) -> None:
-        """Run the test, as the program of a `Call`."""
+        """Run the test once; the search calls this within the world, on the simulated host."""
         __tracebackhide__ = True
+        # This tells the decorator to run the test's body in this world, instead of searching.
         self._settings.call = RUNNING_CALL.get()
         try:
             if self._is_beside_actors:
@@ -199,16 +251,18 @@ class _DecoratedRuns:
             else:
                 self._runs.run()
         except Exception as error:
-            is_of_setup = self._runs.phase == "setup" and not is_skip(error)
-            is_refused_end = self._runs.phase == "teardown" and isinstance(error, NotSimulated)
-            if self._is_first and (is_of_setup or is_refused_end):
+            # If the fixtures fail in the very first run, the simulation is the likely cause. In a
+            # later run, the seed is, and the error is an ordinary failure of the test.
+            setup_failed = self._runs.phase == "setup" and not is_skip(error)
+            teardown_refused = self._runs.phase == "teardown" and isinstance(error, NotSimulated)
+            if self._is_first and (setup_failed or teardown_refused):
                 self.obstacle = f"{type(error).__name__}: {error}"
             raise
 
 
 def _prepare(item: pytest.Function, runs: ItemRuns, fixtures: SharedFixtures) -> list[object]:
     """Make the shared fixtures of a test, and return their values."""
-    item._initrequest()
+    item._initrequest()  # pytest's own way to reset the fixtures of an item for another run
     with simulated_locks():
         values = fixtures.prepare(item)
     runs.begin()

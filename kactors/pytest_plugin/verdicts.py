@@ -1,9 +1,24 @@
-"""Shows the verdicts of tests in pytest's terms: warnings, and inconclusive tests.
+"""Reports the verdicts of kactors in pytest's terms: as warnings, and as inconclusive tests.
 
-A verdict travels in the user properties of a test's reports, which pytest-xdist sends to its
-controller and ``--junit-xml`` writes. Python's warnings are not used, because a project that turns
-them into errors would fail without having asked for strict mode. For the same reason, the
-`UntestedWarning` of a plain world is turned into a verdict, unless a filter names that class.
+A *search* runs a test many times, with different seeds or faults. Its verdict is a `Judgement`,
+which has:
+
+* *findings*: the failures that were found. Each has a stable id, by which the user can *accept* it
+  as known, with ``--kactors-accept``;
+* *warnings* about parts that were not tested, such as a fault that never had an effect;
+* a *reason* if the test is *inconclusive*: nothing failed, but too little was tested for a pass.
+  With ``--kactors-strict``, any warning that is not accepted has that effect.
+
+A search appends its judgement to `Verdicts.pending`. When pytest makes the test's report, the
+judgement is copied into the report's user properties, because pytest-xdist sends these to its
+controller and ``--junit-xml`` writes them. The summary of the session is then built from the
+reports alone. pytest has no outcome for inconclusive tests, so they fail; if no other test fails,
+the session exits with status 3.
+
+Python's warnings are not used for the output, because a project that turns them into errors would
+fail without having asked for strict mode. A test that builds a simulated `World` by itself, without
+a search, does issue an `UntestedWarning`. For the same reason this becomes a verdict, unless one of
+the user's filters names that class.
 """
 
 import json
@@ -25,6 +40,7 @@ if TYPE_CHECKING:
     from kactors.evidence.notice import Notice
     from kactors.evidence.verdict import Judgement
 
+# The names of the user properties. `COVERAGE` holds sentences about what a search has tested.
 COVERAGE: Final = "kactors_coverage"
 _WARNING: Final = "kactors_warning"
 _FINDING: Final = "kactors_finding"
@@ -32,7 +48,8 @@ _ACCEPTED: Final = "kactors_accepted"
 _INCONCLUSIVE: Final = "kactors_inconclusive"
 _TESTS_NAMED: Final = 5
 """More tests with the same coverage are only counted, unless the session is verbose."""
-#: Looked up and not imported, because a test that has not imported it has injected no fault.
+# These modules are looked up in `sys.modules` instead of being imported. If no test has imported
+# one, it has nothing to report, and sessions that do not use kactors stay fast.
 _UNTESTED: Final = "kactors.faults.untested"
 _UNHANDLED: Final = "kactors.runtime.sim.unhandled"
 _CALLER: Final = "kactors.testing.sweeps.caller"
@@ -40,19 +57,25 @@ _CALLER: Final = "kactors.testing.sweeps.caller"
 
 def scope_of(test: pytest.Item | pytest.TestReport) -> dict[str, str]:
     """Return the fields that name a test in the ids of its findings and warnings."""
-    return {"test_file": test.nodeid.partition("::")[0], "test": test.location[2]}
+    _, _, test_name = test.location
+    return {"test_file": test.nodeid.partition("::")[0], "test": test_name}
 
 
 def _properties(judgement: "Judgement") -> list[tuple[str, object]]:
-    properties: list[tuple[str, object]] = [
-        *((_WARNING, warning.with_id) for warning in judgement.warnings),
-        *((_FINDING, finding.id) for finding in judgement.findings),
-        *((_ACCEPTED, known.with_id.partition("\n")[0]) for known in judgement.accepted_findings),
-    ]
-    # Only the exceptions of a test have its name. The runs of a harness, such as for Raft, go on.
+    """Return a verdict as user properties of a report, which are pairs of a name and a value."""
+    properties: list[tuple[str, object]] = []
+    properties += [(_WARNING, warning.with_id) for warning in judgement.warnings]
+    properties += [(_FINDING, finding.id) for finding in judgement.findings]
+    for finding in judgement.accepted_findings:
+        first_line = finding.with_id.partition("\n")[0]
+        properties.append((_ACCEPTED, first_line))
+    # A finding with the field "test" is an exception of the test itself, which has ended the run.
+    # Other findings come from a harness, such as that for Raft, whose runs go on after them.
     if any("test" in finding.fields for finding in judgement.accepted_findings):
         properties.append((COVERAGE, "A run with an accepted failure tests nothing after it."))
-    if "KACTORS_TEMPORARY_REPLAYS" in os.environ:  # for `kactors.search.pytest_runs`
+    # A kactors command that starts pytest sets this variable, and reads the whole verdict back; see
+    # `kactors.search.pytest_runs`.
+    if "KACTORS_TEMPORARY_REPLAYS" in os.environ:
         properties.append(("kactors_verdict", json.dumps(judgement.as_json())))
     if judgement.reason:
         properties.append((_INCONCLUSIVE, str(judgement.reason)))
@@ -65,23 +88,33 @@ def mark_reports(
     """Add a verdict to the reports of a test; if it is inconclusive, ``phase`` fails."""
     for report in reports:
         report.user_properties += _properties(judgement)
+        # pytest-xdist also sends the attributes of a report. `UnusedIds` reads this one.
         for notice in (*judgement.accepted_findings, *judgement.accepted_warnings):
             vars(report).setdefault(_ACCEPTED, []).append(notice.as_json())
         if judgement.reason and report.when == phase:
             report.outcome = "failed"
+            # The attribute decides the exit status, for which an outdated replay is a plain
+            # failure.
             vars(report)[_INCONCLUSIVE] = not _is_outdated_replay(judgement)
-            vars(report).pop("wasxfail", None)  # with which pytest would not count the failure
+            # pytest would not count the failure of a test that is marked xfail.
+            vars(report).pop("wasxfail", None)
             report.longrepr = "\n".join((judgement.headline, *judgement.warning_lines()))
 
 
 def _is_outdated_replay(judgement: "Judgement") -> bool:
-    """Return whether the faults of a replay never struck, for which the exit status is 1."""
-    required = (evidence for part in judgement.evidence.values() for evidence in part)
-    return any(evidence.code == "run-repeated" and not evidence.observed for evidence in required)
+    """Return whether the test has replayed a saved run, some of whose faults never struck."""
+    for required in judgement.evidence.values():
+        if any(one.code == "run-repeated" and not one.observed for one in required):
+            return True
+    return False
 
 
 def _with_unhandled_errors() -> Generator[None, object, object]:
-    """Run a phase of a test, and then report the unhandled errors of the worlds that are open."""
+    """Run a phase of a test, as the body of a hook wrapper, and then report unhandled errors.
+
+    A simulated world reports the exceptions that its tasks have not handled when it is closed. This
+    does the same for the worlds that the test has left open.
+    """
     __tracebackhide__ = True
     failure = None
     try:
@@ -99,22 +132,29 @@ class Verdicts:
 
     Attributes:
         pending: the verdicts of the running test that no report has yet.
-        is_within_run: whether reports are those of one seed, which nobody gets to see.
+        is_within_run: True during one run of a search. pytest makes reports for these runs, too,
+            but they are never shown, so they get no verdict.
     """
 
     def __init__(self, config: pytest.Config) -> None:
         self.pending: list[Judgement] = []
         self._config = config
+        # The texts for the summary, by property and then by test. The innermost dict is an ordered
+        # set, because several reports of a test can have the same text.
         self._texts: dict[str, dict[str, dict[str, None]]] = {
             COVERAGE: {},
             _ACCEPTED: {},
             _WARNING: {},
         }
-        self._inconclusive = 0
+        self._inconclusive_tests = 0
+        # The running test's `UntestedWarning`s so far, and whether one of its phases has not
+        # passed.
         self._untested: list[Notice] = []
-        self._has_failed = self.is_within_run = False
-        self._of_session: Judgement | None = None
+        self._has_failed = False
+        self.is_within_run = False
+        # Finds the accepted ids that match nothing, which make up the verdict of the session.
         self._unused_ids = None
+        self._session_verdict: Judgement | None = None
         if config.getoption("--kactors-accept") or config.getoption("--kactors-accept-file"):
             from kactors.pytest_plugin.unused_ids import UnusedIds
 
@@ -126,6 +166,7 @@ class Verdicts:
         return read_acceptance(self._config)
 
     def _judge(self, warnings: "Sequence[Notice]") -> "Judgement":
+        """Return the verdict for warnings that come from no search."""
         from kactors.evidence.verdict import Coverage, judge
 
         return judge(
@@ -143,6 +184,8 @@ class Verdicts:
         self._has_failed = False
         with warnings.catch_warnings():
             filters: Any = warnings.filters
+            # A filter is (action, message, category, module, line). Those that name this very class
+            # stay in front, and so keep their effect; general ones, as of -W error, do not.
             own_filters = [rule for rule in filters if rule[2] is UntestedWarning]
             warnings.simplefilter("always", UntestedWarning)
             filters[:0] = own_filters
@@ -163,7 +206,10 @@ class Verdicts:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_call(self) -> Generator[None, object, object]:
-        """Report the random faults of a test's examples, while the test can still fail."""
+        """Warn about random faults that had no effect, while the test can still fail.
+
+        They are judged together, over all worlds of the test, such as Hypothesis's examples.
+        """
         result = yield from _with_unhandled_errors()
         if untested := sys.modules.get(_UNTESTED):
             untested.report_random_faults()
@@ -186,13 +232,11 @@ class Verdicts:
         if self.is_within_run:
             return report
         self._has_failed |= not report.passed
+        # An outdated replay ends its test with an exception that holds the verdict.
         caller = sys.modules.get(_CALLER)
-        if (
-            caller
-            and call.excinfo
-            and isinstance(error := call.excinfo.value, caller.MissingEvidence)
-        ):
-            self.pending.append(error.judgement)
+        if caller and call.excinfo and isinstance(call.excinfo.value, caller.MissingEvidence):
+            self.pending.append(call.excinfo.value.judgement)
+        # Warnings of the setup wait for the result of the call, because a failure makes them moot.
         if report.when != "setup" and self._untested:
             untested, self._untested = self._untested, []
             if not self._has_failed:
@@ -208,7 +252,7 @@ class Verdicts:
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         """Note the verdict of a test."""
         if report.failed and getattr(report, _INCONCLUSIVE, False):
-            self._inconclusive += 1
+            self._inconclusive_tests += 1
         for name, value in report.user_properties:
             if name in self._texts:
                 self._texts[name].setdefault(report.nodeid, {})[str(value)] = None
@@ -217,48 +261,57 @@ class Verdicts:
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
         """Print what the searches have covered, their accepted findings, and the warnings."""
+        self._print_coverage(terminalreporter)
+        self._print_section(terminalreporter, _ACCEPTED, "accepted findings", label="accepted")
+        self._print_section(
+            terminalreporter, _WARNING, "parts that were not tested", label="warning"
+        )
+        if self._session_verdict is not None and self._session_verdict.warnings:
+            terminalreporter.section("kactors: accepted, but not found", yellow=True)
+            if self._session_verdict.reason:
+                terminalreporter.line(self._session_verdict.headline)
+            for line in self._session_verdict.warning_lines():
+                terminalreporter.line(line)
+
+    def _print_coverage(self, terminalreporter: Any) -> None:
         if self._texts[COVERAGE]:
             terminalreporter.section("kactors: what was tested")
         tests_by_text: dict[str, list[str]] = {}
         for test, texts in self._texts[COVERAGE].items():
             tests_by_text.setdefault(" ".join(texts), []).append(test)
         for text, tests in tests_by_text.items():
-            is_brief = len(tests) > _TESTS_NAMED and self._config.get_verbosity() <= 0
-            for subject in [f"Each of {len(tests):,} tests"] if is_brief else tests:
-                terminalreporter.line(f"{subject}: {text}")
-        for name, title, label in (
-            (_ACCEPTED, "accepted findings", "accepted"),
-            (_WARNING, "parts that were not tested", "warning"),
-        ):
-            if self._texts[name]:
-                terminalreporter.section(f"kactors: {title}", yellow=True)
-            for test, texts in self._texts[name].items():
-                terminalreporter.line(test)
-                for text in texts:
-                    terminalreporter.line(f"  {label}: {text}")
-        if self._of_session is not None and self._of_session.warnings:
-            terminalreporter.section("kactors: accepted, but not found", yellow=True)
-            if self._of_session.reason:
-                terminalreporter.line(self._of_session.headline)
-            for line in self._of_session.warning_lines():
-                terminalreporter.line(line)
+            if len(tests) > _TESTS_NAMED and self._config.get_verbosity() <= 0:
+                terminalreporter.line(f"Each of {len(tests):,} tests: {text}")
+            else:
+                for test in tests:
+                    terminalreporter.line(f"{test}: {text}")
+
+    def _print_section(self, terminalreporter: Any, name: str, title: str, label: str) -> None:
+        """Print the values of one user property for each test that has it."""
+        if self._texts[name]:
+            terminalreporter.section(f"kactors: {title}", yellow=True)
+        for test, texts in self._texts[name].items():
+            terminalreporter.line(test)
+            for text in texts:
+                terminalreporter.line(f"  {label}: {text}")
 
     @pytest.hookimpl(tryfirst=True)  # before the JUnit XML is written
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        """Exit as the commands do, if every test that did not pass was inconclusive."""
+        """Exit with status 3, as kactors commands do, if all failed tests were inconclusive."""
         # A worker of pytest-xdist that ends with status 3 would count as crashed.
         # A session that a tool has only used to collect tests has no status.
         if hasattr(session.config, "workerinput") or not hasattr(session, "exitstatus"):
             return
         if self._unused_ids is not None:
-            self._of_session = self._judge(self._unused_ids.warnings(session))
-            self._unused_ids.add_to_junit(self._of_session)
-            session.exitstatus = session.exitstatus or self._of_session.exit_status
+            self._session_verdict = self._judge(self._unused_ids.warnings(session))
+            self._unused_ids.add_to_junit(self._session_verdict)
+            session.exitstatus = session.exitstatus or self._session_verdict.exit_status
         has_failed = session.exitstatus == pytest.ExitCode.TESTS_FAILED
-        if has_failed and 0 < self._inconclusive == session.testsfailed:
+        if has_failed and 0 < self._inconclusive_tests == session.testsfailed:
             from kactors.evidence.verdict import EXIT_STATUS
 
             session.exitstatus = EXIT_STATUS["inconclusive"]
 
 
+#: The key under which the stash of pytest's config holds the plugin.
 VERDICTS: Final = pytest.StashKey[Verdicts]()

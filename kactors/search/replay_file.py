@@ -1,7 +1,22 @@
-"""Replay files of subjects: a failing schedule as JSON, with the origin of the subject.
+"""Writes and reads replay files, from which ``kactors replay`` repeats a failure of a search.
 
-A file is one object. It has the fields of `source_text`, and those that the `SubjectSource` of its
-``subject`` adds. Scenarios have replay files of their own, which are scenarios again.
+A search tests a *subject*, such as a Raft implementation or a data store, by running many
+*schedules*. A schedule holds the settings, the faults and the seed of one run, and so repeats that
+run exactly. A replay file therefore needs two things: the failing schedule, and a way to create the
+subject again in a later process. Each kind of subject has a `SubjectSource` that provides both.
+
+The file is one JSON object. `source_text` writes these fields, and the source adds its own:
+
+* ``subject``: the kind of the subject, which selects the class of its source;
+* ``version``: the version of the format;
+* ``signature``: the text by which a replay recognizes that it has failed in the same way;
+* ``text``: the message of the failure;
+* ``directory``: the working directory of the search, for the relative paths in the file.
+
+To replay a file, a command parses it with `SavedFailure.read`, picks the class for its kind, and
+calls `open_saved`. It runs the schedule, and shows the source's `Explanation` of the run.
+
+Failures of Kubernetes scenarios do not use this format. They are saved as scenario files.
 """
 
 import json
@@ -18,9 +33,11 @@ from kactors.console.safe_output import printable
 from kactors.errors import KactorsError
 from kactors.search.subject import Subject, violation_text
 
+#: The version of the format. A file without the field has this version, too.
 VERSION: Final = 1
-#: The fields of the first replay files of stores, which do not name their subject.
-_OF_A_STORE: Final = frozenset(("seed", "clients", "faults"))
+#: Early releases wrote the replay files of data stores without ``subject``. These fields identify
+#: such a file.
+_OLD_STORE_FIELDS: Final = frozenset(("seed", "clients", "faults"))
 
 
 class BrokenReplayFile(KactorsError):
@@ -32,7 +49,10 @@ class SavedFailure:
     """The contents of a replay file.
 
     Attributes:
-        other_subject: the subject that the user has named instead of the saved one, or empty.
+        path: the place of the file.
+        fields: its JSON object, which is not validated yet.
+        other_subject: a subject that the user has named on the command line, to run the schedule
+            with it instead of the saved one; empty if there is none.
     """
 
     path: Path
@@ -46,9 +66,11 @@ class SavedFailure:
             fields = json.loads(path.read_bytes())
         except (OSError, ValueError, RecursionError):
             return None
-        if not isinstance(fields, dict) or "apiVersion" in fields:
+        if not isinstance(fields, dict) or "apiVersion" in fields:  # a scenario or a manifest
             return None
-        return cls(path, fields) if "subject" in fields or set(fields) >= _OF_A_STORE else None
+        if "subject" in fields or set(fields) >= _OLD_STORE_FIELDS:
+            return cls(path, fields)
+        return None
 
     @property
     def kind(self) -> str:
@@ -61,12 +83,16 @@ class SavedFailure:
         return Path(self.fields.get("directory", ""))
 
     def locate(self, name: str) -> str:
-        """Return a path of the file as seen from here, or else from the directory of the search.
+        """Resolve a path that the replay file mentions, such as that of the user's code.
 
-        So a file replays both in another checkout of a project and from another directory.
+        The present working directory comes first, so that a file replays in another checkout of the
+        project. That of the search comes second, so that it also replays from another directory. If
+        neither has the path, it is returned unchanged.
         """
-        there = self.directory / name
-        return str(there) if not Path(name).exists() and there.exists() else name
+        in_search_directory = self.directory / name
+        if not Path(name).exists() and in_search_directory.exists():
+            return str(in_search_directory)
+        return name
 
 
 @attrs.frozen
@@ -74,8 +100,9 @@ class Explanation:
     """The description of a run for its user.
 
     Attributes:
+        text: the description for the terminal; its first line serves as a title.
         page: an HTML report; empty if the subject has none of its own.
-        logs: the output of each member.
+        logs: the output of each process under test, such as a member of a store, by its name.
     """
 
     text: str
@@ -86,9 +113,9 @@ class Explanation:
         """Return the subject's own page, or else one with the text and the logs."""
         if self.page:
             return self.page
-        sections = {"The run": self.text} | {
-            f"Log of {name}": log for name, log in self.logs.items()
-        }
+        sections = {"The run": self.text}
+        for name, log in self.logs.items():
+            sections[f"Log of {name}"] = log
         body = "".join(
             f"<h2>{escape(heading)}</h2>\n<pre>{escape(printable(text))}</pre>\n"
             for heading, text in sections.items()
@@ -97,11 +124,15 @@ class Explanation:
 
 
 class SubjectSource(ABC):
-    """The origin of a subject, from which workers and later commands create it again.
+    """A recipe for a subject, such as the path of the user's file and the options.
+
+    A subject may hold the user's code, which cannot be saved or sent to another process. So worker
+    processes and later commands create it again from its source.
 
     Attributes:
         kind: the field ``subject`` of its replay files.
-        shrinking_runs: the most runs with which a hunt shrinks a failure; None for no limit.
+        shrinking_runs: the maximum number of runs that a search spends on making a failing schedule
+            smaller; None for no limit.
     """
 
     kind: ClassVar[str]
@@ -109,7 +140,10 @@ class SubjectSource(ABC):
 
     @abstractmethod
     def job(self) -> tuple[Callable[..., Subject[Any, Any]], tuple[Any, ...]]:
-        """Return an importable function that creates the subject, and its arguments."""
+        """Return a function that creates the subject, and its arguments.
+
+        Both are sent to worker processes, so they must support pickling.
+        """
 
     @abstractmethod
     def fields_of(self, schedule: Any) -> dict[str, Any]:
@@ -122,7 +156,11 @@ class SubjectSource(ABC):
     @classmethod
     @abstractmethod
     def from_saved(cls, saved: SavedFailure, scratch: Path) -> tuple[Self, Any]:
-        """Return the source and the schedule of a replay file; runs may write to ``scratch``."""
+        """Return the source and the schedule of a replay file; the reverse of `fields_of`.
+
+        Args:
+            scratch: a temporary folder for the files that the runs write.
+        """
 
     def subject(self) -> Subject[Any, Any]:
         """Create the subject."""
@@ -130,7 +168,7 @@ class SubjectSource(ABC):
         return make(*arguments)
 
     def modules(self) -> tuple[str, ...]:
-        """Return the modules that are imported once for all workers."""
+        """Return the names of modules to import before the workers start, to save them the time."""
         return ()
 
     def explain(self, schedule: Any, outcome: Any) -> Explanation:
@@ -139,7 +177,11 @@ class SubjectSource(ABC):
 
 
 def source_text(source: SubjectSource, schedule: Any, signature: str, text: str) -> str:
-    """Return the text of a replay file.
+    """Return the JSON text of a replay file.
+
+    Args:
+        signature: identifies the failure, so that a replay can tell whether it is the same.
+        text: the message of the failure.
 
     Raises:
         TypeError: the schedule cannot be written as JSON.
@@ -163,7 +205,9 @@ def open_saved(
         )
     try:
         source, schedule = source_class.from_saved(saved, scratch)
-        hash(schedule)  # which a list in the place of a number would fail only when it is shrunk
+        # Schedules must be hashable. A malformed file, with a list in the place of a number, is
+        # thus reported here, and not later when shrinking puts the schedule into a set.
+        hash(schedule)
     except KactorsError as problem:
         raise BrokenReplayFile(f"{saved.path}: {problem}") from problem
     except Exception as problem:  # the file may have any value in any field
@@ -175,4 +219,6 @@ def open_saved(
 def relative_to_here(path: Path | str) -> str:
     """Return a path below the working directory as a relative one; see `SavedFailure.locate`."""
     absolute = Path(path).absolute()
-    return str(absolute.relative_to(Path.cwd()) if absolute.is_relative_to(Path.cwd()) else path)
+    if absolute.is_relative_to(Path.cwd()):
+        return str(absolute.relative_to(Path.cwd()))
+    return str(path)

@@ -1,4 +1,20 @@
-"""The runner of searches: it shares runs among workers, resumes them, and ends in time."""
+"""Executes the runs of a search in worker processes, within its time limit.
+
+A *search* (or *hunt*) runs a simulation many times, with different seeds, to find a failure. The
+system that it tests is its *subject*. A command creates one `Runner`, which does the part that all
+searches have in common:
+
+* `Runner.make_runs` hands each `Group` of runs to a worker, and passes the results to the caller in
+  the order of the runs, so that the report does not depend on the workers' speed. A run whose
+  worker dies is tried once more. With ``--resume``, results are also written to a file, the
+  *journal*, and runs that it already has are not made again. `_Runs` keeps the books for this.
+* `Runner.run_in_copies` is for work that continues from the state of this process: each `Job` runs
+  in a fork (a *copy*) of it.
+* `Runner.searching` ends the work at the time limit or at Ctrl-C, and records that. A run that was
+  cut off after unusually long may be in an endless loop, so it is reported.
+* `Runner.judge` gives the verdict for the `Campaign`, the caller's collection of results. Without a
+  failure, a search that was interrupted or has lost runs is *inconclusive* instead of passed.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +26,7 @@ from math import inf
 from pathlib import Path
 from threading import active_count  # noqa: TID251 - the threads of the command, outside of all runs
 from time import monotonic  # noqa: TID251 - how long a search takes, which no run sees
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 
 import attrs
 
@@ -30,13 +46,13 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-#: Minimum groups of runs for each core.
+#: Each core should get at least this many groups, so that all cores finish at about the same time.
 _GROUPS_EACH: Final = 4
-#: The messages for a run whose worker has died, the first and the second time.
-_DEATHS: Final = ("and is run once more", "again: this run is missing")
-#: A run that a limit ends may be endless if it has taken this many times as long as any other.
-_OVERDUE: Final = 5
-#: The same in seconds for the first run of a subject, which may just be slower than the others.
+#: There are two attempts at a run. For each, this ends the message if the run's worker dies.
+_AFTER_DEATH: Final = ("and is run once more", "again: this run is missing")
+#: A run is overdue once it has taken this many times as long as any finished run of its subject.
+_OVERDUE_FACTOR: Final = 5
+#: Without a finished run to compare with, a run is suspected to be endless after these seconds.
 _FIRST_RUN_S: Final = 30
 
 
@@ -46,9 +62,9 @@ class Group:
 
     Attributes:
         name: the name of the runs in messages.
-        arguments: of the function that makes them, before the numbers.
+        arguments: the first arguments of the function that makes the runs; the numbers follow.
         numbers: their seeds, or their places in a series.
-        unit: the meaning of the numbers.
+        unit: the word for a number in messages, such as "seed" or "schedule".
     """
 
     name: str
@@ -67,7 +83,9 @@ class Job:
 
     Attributes:
         name: names the run in messages.
-        finish: takes the result of ``run``, or the `Death` of the copy.
+        run: called in the copy.
+        finish: called in this process with the result of ``run``, or with a `Death` if the copy has
+            died.
     """
 
     name: str
@@ -75,24 +93,38 @@ class Job:
     finish: Callable[[Any], Any]
 
 
+class _RunUnderWay(NamedTuple):
+    """A run that has begun, with the time of `monotonic` at which it did."""
+
+    subject: str
+    began: float
+
+
 @attrs.define(kw_only=True)
 class Runner(Limits):
     """The limits and the workers of a search, and how it has ended.
 
     Attributes:
-        resume: the file with finished runs; None if none is kept.
-        forks: whether local workers are forks of this process, which can run closures.
-        may_fork: whether they may be, which saves the imports of a fork server.
-        names_uncounted: whether a message names the ordinary runs that a limit has cut off.
+        jobs: the number of local worker processes, or a Dask cluster.
+        resume: the path of the journal; None if none is kept.
+        forks: whether local workers must be forks of this process, which can run closures.
+            Otherwise they come from the fork server of `multiprocessing`.
+        may_fork: whether to use such forks where that is safe, because they start faster.
+        names_uncounted: whether to tell the user which ordinary runs the time limit has cut off.
         strict: whether warnings make the search inconclusive.
+        acceptance: the failures and warnings that the user has accepted as known.
         wanted: the number of runs that the user has asked for; None if only the time is limited.
-        interrupted, out_of_time: why it has ended early, if it has.
-        shrinking_cut_short: whether Ctrl-C or the time limit has ended the shrinking of a schedule.
-        lost: the runs whose workers have died.
-        cut_off: sentences about the runs that a limit has ended, and that may be endless.
-        skipped: sentences about other work that the time limit has prevented.
+        display: shows progress and messages.
+        interrupted: whether Ctrl-C, or the loss of the Dask scheduler, has ended the search.
+        out_of_time: whether the time limit has ended it.
+        shrinking_cut_short: whether Ctrl-C or the time limit has ended the shrinking of a failure,
+            which looks for a simpler run with the same failure.
+        lost: the group and the number of each run that has no result because its worker died.
+        cut_off: warnings about the runs that a limit has ended, and that may be endless. They make
+            the search inconclusive.
+        skipped: warnings about other work that the time limit has prevented.
         campaign: the results so far, for a command that is ended before it has reported them.
-        has_stopped: whether it has ended at a failure, with runs left.
+        has_stopped: whether the search has stopped at a failure, with runs left.
     """
 
     jobs: Workers = 1
@@ -112,8 +144,11 @@ class Runner(Limits):
     skipped: list[Notice] = attrs.field(factory=list)
     campaign: Campaign | None = None
     has_stopped: bool = False
-    _under_way: dict[str, tuple[str, float]] = attrs.field(factory=dict, init=False)
+    #: The runs that have begun and not ended, by their names.
+    _under_way: dict[str, _RunUnderWay] = attrs.field(factory=dict, init=False)
+    #: The line of the user's code at which each overdue run was when it was cut off.
     _lines: dict[str, str] = attrs.field(factory=dict, init=False)
+    #: The duration of the longest finished run of each subject.
     _longest_s: dict[str, float] = attrs.field(factory=dict, init=False)
     _began: float = attrs.field(factory=monotonic, init=False)
 
@@ -129,7 +164,10 @@ class Runner(Limits):
 
     @contextmanager
     def searching(self) -> Iterator[None]:
-        """Return a context that a limit or Ctrl-C ends without an exception; see `enforced`."""
+        """Enforce the time limit on the enclosed code, and record if it or Ctrl-C ends the code.
+
+        Neither raises an exception, so that the caller goes on to report the results so far.
+        """
         try:
             with self.enforced():
                 yield
@@ -144,29 +182,41 @@ class Runner(Limits):
             self._under_way.clear()
 
     def _note_cut_off(self) -> None:
-        """Name the runs that a limit has ended; only those that may be endless are warnings."""
-        usual = []
-        for name, (subject, _) in self._under_way.items():
-            if wall_s := self._overdue_s(name):
-                line = self._lines.get(name)
-                place = f" (in {line})" if line else ""
-                is_suspect = subject in self._longest_s or wall_s > _FIRST_RUN_S
-                texts = self.cut_off if is_suspect else self.skipped
-                text = f"the time limit cut off {name} after {wall_s:.0f} s{place}"
-                texts.append(Notice("cut-off", text))
+        """Report the runs that were under way when the time limit came."""
+        ordinary_runs = []
+        for name, run in self._under_way.items():
+            wall_s = self._overdue_s(name)
+            if not wall_s:
+                ordinary_runs.append(name)
+                continue
+            line = self._lines.get(name)
+            place = f" (in {line})" if line else ""
+            text = f"the time limit cut off {name} after {wall_s:.0f} s{place}"
+            if run.subject in self._longest_s or wall_s > _FIRST_RUN_S:
+                self.cut_off.append(Notice("cut-off", text))
             else:
-                usual.append(name)
-        if usual and self.names_uncounted:
-            self.display.say(f"Not counted, because the time limit came first: {listed(usual, 3)}")
+                # No run of this subject has finished, so its runs may simply be slow.
+                self.skipped.append(Notice("cut-off", text))
+        if ordinary_runs and self.names_uncounted:
+            names = listed(ordinary_runs, 3)
+            self.display.say(f"Not counted, because the time limit came first: {names}")
 
     def _overdue_s(self, name: str) -> float:
-        """Return for how long a run has been under way, or 0 if that is not unusual."""
-        subject, began = self._under_way.get(name, ("", inf))
-        wall_s, usual_s = monotonic() - began, self._longest_s.get(subject, 0)
-        return wall_s if wall_s > max(_OVERDUE * usual_s, self.grace_s) else 0
+        """Return for how long a run has been under way, or 0 if that is not unusually long."""
+        run = self._under_way.get(name)
+        if run is None:
+            return 0
+        wall_s = monotonic() - run.began
+        longest_s = self._longest_s.get(run.subject, 0)
+        # `grace_s` is the time that any run gets to finish after the limit.
+        return wall_s if wall_s > max(_OVERDUE_FACTOR * longest_s, self.grace_s) else 0
 
     def _locate(self, name: str, place: Callable[[], str]) -> None:
-        """Note the user's line in a run that may be endless, before its process is killed."""
+        """Note the user's line in a run that may be endless, before its process is killed.
+
+        Args:
+            place: asks the run's process for that line, which takes time.
+        """
         if self._overdue_s(name) and self.is_late():
             self._lines[name] = place()
 
@@ -176,7 +226,7 @@ class Runner(Limits):
         Args:
             subject: the same for runs that should take about equally long.
         """
-        self._under_way[name] = subject, monotonic()
+        self._under_way[name] = _RunUnderWay(subject, monotonic())
 
     def end(self, name: str) -> None:
         """Note that a run has ended."""
@@ -212,11 +262,16 @@ class Runner(Limits):
     def group_size(self, runs: int, most: int) -> int:
         """Return the number of runs for each process, so that no core idles long at the end.
 
+        Args:
+            runs: the number of all runs.
+            most: the maximum size of a group.
+
         Raises:
             EngineError: the Dask cluster has no workers.
         """
         cores = self.jobs if isinstance(self.jobs, int) else self.jobs.cores()
-        if cores == 1:  # no other core waits, and each further group starts its cluster again
+        if cores == 1:
+            # No other core can be idle, and each further group would repeat the shared work.
             return most
         return max(1, min(most, runs // (_GROUPS_EACH * cores)))
 
@@ -234,19 +289,22 @@ class Runner(Limits):
         preload: Sequence[str] = (),
         at_once: Callable[[Group, T], object] = lambda _group, _result: None,
     ) -> None:
-        """Execute runs in the workers until all are done, one suffices, time is up, or Ctrl-C.
+        """Execute runs in the workers until all are done, or ``add``, a limit or Ctrl-C ends them.
 
         A run whose worker has died is made once more, by itself.
 
         Args:
             function: yields the results of a group; called with its arguments and its numbers.
             add: takes the result of each run, in their order; returns True if no further is needed.
-            kind: the class of the results.
+            kind: the class of the results, for reading them from the journal.
             activity: the description for the progress display.
-            options: the options of the runs; earlier results with other options are ignored.
-            results: the number of results of each run, of which the last one counts.
+            total: the number of runs, for the progress display.
+            options: the options of the runs as text. Results with other options in the journal are
+                ignored.
+            results: the number of results that ``function`` yields for each run. The earlier ones
+                are preliminary, and go only to ``at_once``.
             preload: modules that the workers need.
-            at_once: called with each result as soon as it is known.
+            at_once: called with each result as soon as it is known, in any order.
 
         Raises:
             JournalError: the file of ``resume`` is not a journal.
@@ -259,20 +317,26 @@ class Runner(Limits):
             from kactors.search.journal import Journal  # cattrs takes long to import
 
             journal = Journal(self.resume, kind, options, self.display.say)
+            # A saved result is valid only while the files that its run has read are unchanged. So
+            # each result comes with the list of these inputs.
             function = partial(with_inputs, function)
-            # Only a worker sees what the user's modules read when they are imported.
+            # The user's modules are not preloaded, or the files that their imports read would be
+            # missing from that list.
             preload = [name for name in preload if name.startswith("kactors.")]
         runs = _Runs(groups, add, at_once, journal, results, self)
-        total = total if self.until == inf else None
-        # A journal must see all that its runs read, and a thread may hold a lock during a fork.
-        # That of the progress bar does not, and starts only later.
+        if self.until != inf:
+            total = None  # with a time limit, the number of runs is not known in advance
+        # A fork is not safe with a journal, because it would not see the inputs that this process
+        # has already read. Nor is it with other threads, which may hold a lock during the fork. The
+        # thread of the progress bar holds none, and starts only later.
         forks = self.forks or (self.may_fork and journal is None and active_count() == 1)
 
         def locate(job: int, place: Callable[[], str]) -> None:
             self._locate(runs.name_of(job), place)
 
         try:
-            for then in _DEATHS:
+            # The first pass makes all runs, and the second those whose worker has died.
+            for after_death in _AFTER_DEATH:
                 if self._must_end():
                     return
                 with (
@@ -283,7 +347,7 @@ class Runner(Limits):
                     ) as outcomes,
                 ):
                     for done in outcomes:
-                        advance(runs.take(done, then), None)
+                        advance(runs.take(done, after_death), None)
                         self.out_of_time = self.is_late()
                         if runs.ended or self._must_end():
                             return
@@ -310,6 +374,7 @@ class Runner(Limits):
             warnings: further parts that were not tested.
             evidence: what the search as a whole needs for a pass.
         """
+        # After a failure, it does not matter that further runs were left out.
         has_failed = not all(map(self.acceptance.accepts, campaign.findings))
         unfinished = () if has_failed else self.unfinished(campaign.runs)
         return judge(
@@ -320,6 +385,7 @@ class Runner(Limits):
             interrupted=self.interrupted,
             lost=len(self.lost) + len(self.cut_off),
             strict=self.strict,
+            # An accepted id that has matched nothing may belong to one of the runs that are left.
             reports_unused=not self.has_stopped,
         )
 
@@ -339,12 +405,31 @@ class Runner(Limits):
         return ()
 
 
-class _Runs(Generic[T]):
-    """The runs of a command: those that are left, and results that wait for earlier ones.
+class _PendingRun(NamedTuple):
+    """A run that was handed to a worker.
 
     Attributes:
-        ended: no further run is needed.
-        lost: those whose worker has died, by their names, until they have a result.
+        position: its place in the order in which results are passed to ``add``.
+        number: its seed, or its place in a series.
+    """
+
+    position: int
+    group: Group
+    number: int
+
+
+class _Runs(Generic[T]):
+    """The bookkeeping of one call of `Runner.make_runs`, which also describes the arguments.
+
+    `series` hands out the runs, and `take` receives their results. Workers finish in any order, so
+    a result waits here until all earlier ones have been passed to ``add``.
+
+    `run_series` numbers the results that it expects from 0 in each pass, and calls each a *job*.
+    Every run has ``results`` consecutive jobs, so a division gives the index of a job's run.
+
+    Attributes:
+        ended: whether ``add`` has said that no further run is needed.
+        lost: the runs whose worker has died, by their names, until they have a result.
     """
 
     def __init__(
@@ -364,84 +449,100 @@ class _Runs(Generic[T]):
         self._journal = journal
         self._results = results
         self._runner = runner
-        self._begun: dict[int, tuple[int, Group, int]] = {}
-        self._early: dict[int, T | None] = {}
-        self._places = 0
-        self._known = 0
-        self._expected = 0
+        # The runs that workers have and that have not ended, by their index in this pass.
+        self._pending: dict[int, _PendingRun] = {}
+        # The results that wait for earlier ones, by their position; None if the worker died.
+        self._waiting_results: dict[int, T | None] = {}
+        self._next_position = 0
+        self._next_position_to_add = 0
+        # The number of runs that were found in the journal, and not yet counted as progress.
+        self._uncounted_from_journal = 0
 
     def series(self) -> Iterator[tuple[tuple[Any, ...], int]]:
         """Yield the arguments for each group, with its number of results.
 
-        Runs that the journal has are left out. The second time, those are yielded that were lost,
-        each by itself.
+        Runs that the journal has are left out. The first call yields all groups. The second yields
+        the lost runs, each by itself, so that a run that kills its worker takes no others with it.
         """
         groups, self._groups = self._groups, ()
         for group, number in self.lost.values():
             groups = (*groups, attrs.evolve(group, numbers=(number,)))
-        jobs = count()
+        run_indexes = count()
         for group in groups:
-            left = []
+            numbers_to_run = []
             for number in group.numbers:
-                known = (
-                    None if self._journal is None else self._journal.find(group.arguments, number)
-                )
-                if known is None:
-                    left.append(number)
-                    self._begun[next(jobs)] = self._places, group, number
+                saved = None
+                if self._journal is not None:
+                    saved = self._journal.find(group.arguments, number)
+                if saved is None:
+                    numbers_to_run.append(number)
+                    self._pending[next(run_indexes)] = _PendingRun(
+                        self._next_position, group, number
+                    )
                 else:
-                    self._at_once(group, known)
-                    self._known += 1
-                    self._early[self._places] = known
-                self._places += 1
-            if left:
-                self._runner.begin(group.run_name(left[0]), group.name)
-                yield (*group.arguments, tuple(left)), self._results * len(left)
+                    self._at_once(group, saved)
+                    self._uncounted_from_journal += 1
+                    self._waiting_results[self._next_position] = saved
+                self._next_position += 1
+            if numbers_to_run:
+                # A group is taken from here only when a worker is free, so its first run begins
+                # now.
+                self._runner.begin(group.run_name(numbers_to_run[0]), group.name)
+                arguments = (*group.arguments, tuple(numbers_to_run))
+                yield arguments, self._results * len(numbers_to_run)
 
     def name_of(self, job: int) -> str:
-        """Return the name of the run to which a job of `series` belongs; empty if it has ended."""
-        begun = self._begun.get(job // self._results)
-        return begun[1].run_name(begun[2]) if begun else ""
+        """Return the name of the run to which a job belongs; empty if the run has ended."""
+        run = self._pending.get(job // self._results)
+        return run.group.run_name(run.number) if run else ""
 
-    def take(self, done: JobResult[Any], then: str) -> int:
-        """Handle a result or the death of a worker.
+    def take(self, done: JobResult[Any], after_death: str) -> int:
+        """Handle a result or the death of a worker; return the number of runs that are newly done.
 
-        Return how many runs are done since the last time.
+        Args:
+            after_death: the end of the message if the worker has died.
         """
-        run, step = divmod(done.number, self._results)
-        index, group, number = self._begun[run]
-        is_last = step == self._results - 1
-        known, self._known = self._known, 0
+        run_index, result_index = divmod(done.number, self._results)
+        position, group, number = self._pending[run_index]
+        is_final = result_index == self._results - 1
+        newly_done, self._uncounted_from_journal = self._uncounted_from_journal, 0
         result = done.result
         if result is not None:
-            result, inputs = (result, ()) if self._journal is None else result
-            if is_last:  # before it is announced, which is when a user may press Ctrl-C
-                self._early[index] = result
+            inputs = ()
+            if self._journal is not None:
+                result, inputs = result  # the pair that `with_inputs` has made
+            if is_final:
+                # Store the result before `at_once` shows it, which is when a user may press Ctrl-C.
+                self._waiting_results[position] = result
                 self.lost.pop(group.run_name(number), None)
             self._at_once(group, result)
-            if is_last and self._journal is not None:
+            if is_final and self._journal is not None:
                 self._journal.add(group.arguments, number, result, inputs)
-        elif is_last:
+        elif is_final:
             self.lost[group.run_name(number)] = group, number
             worker = f"the worker on {group.name}, {group.unit} {number},"
-            self._runner.display.say(f"{worker} {done.death}, {then}")
-        if is_last:
-            del self._begun[run]
+            self._runner.display.say(f"{worker} {done.death}, {after_death}")
+        if is_final:
+            del self._pending[run_index]
             self._runner.end(group.run_name(number))
-            if (following := self._begun.get(run + 1)) and following[1] is group:
-                self._runner.begin(group.run_name(following[2]), group.name)
-            self._early[index] = result
+            # The worker goes on with the next run of its group, if there is one.
+            following = self._pending.get(run_index + 1)
+            if following is not None and following.group is group:
+                self._runner.begin(group.run_name(following.number), group.name)
+            self._waiting_results[position] = result
             self._add_ready()
-        return known + is_last
+            newly_done += 1
+        return newly_done
 
     def _add_ready(self) -> None:
-        while self._expected in self._early and not self.ended:
-            result = self._early.pop(self._expected)
-            self._expected += 1
+        """Pass results to ``add`` in order, up to the first one that has not arrived."""
+        while self._next_position_to_add in self._waiting_results and not self.ended:
+            result = self._waiting_results.pop(self._next_position_to_add)
+            self._next_position_to_add += 1
             self.ended = result is not None and self._add(result) is True
 
     def add_rest(self) -> None:
         """Add the results that wait for earlier ones which will never arrive."""
-        for index in sorted(self._early):
-            self._expected = index
+        for position in sorted(self._waiting_results):
+            self._next_position_to_add = position
             self._add_ready()

@@ -1,4 +1,23 @@
-"""The interface of subjects, and what one process does with them: exploring and shrinking."""
+"""The interface of a system that a search can test, and the search within one process.
+
+A `Subject` is a system under test, such as an implementation of Raft. It *draws* (generates)
+*schedules* from a seed. A schedule is an immutable value with everything that decides a run: the
+settings, the faults and a seed for the rest. So running a schedule twice gives the same *outcome*.
+An outcome has a *violation* if the run broke a property of the system.
+
+A *hunt* runs many schedules to find a violation. `explore` is the simplest hunt, and `Hunt` holds
+its totals. The commands use `kactors.search.subject_hunt` instead, which spreads the runs over
+processes and collects them in a *campaign*.
+
+`shrink_schedule` then *shrinks* a failing schedule: it removes and simplifies parts of it for as
+long as the run fails in the same way. The subject says how, in `Subject.parts` and
+`Subject.simpler`; `items_of`, `plainer`, `milder` and `with_ideal_timing` provide the usual entries
+for these.
+
+A failure has two identities. Its *signature* is what shrinking and replay files compare to tell
+whether two runs fail in the same way. Its *finding* is the message for the user, with an id by
+which reports group failures, and by which the user can *accept* a failure as known.
+"""
 
 import dataclasses
 import sys
@@ -21,14 +40,19 @@ ScheduleT = TypeVar("ScheduleT", bound=Hashable)
 class SubjectOutcome(Protocol):
     """The outcome of a run.
 
-    Besides the numbers that a subject's sums name, it may have ``virtual_s``, the duration of the
-    run; ``faults``, a `kactors.faults.injector.Counts` for each kind of fault, by default those of
-    the plans that the run has injected; and ``limits``, sentences that become warnings, such as
-    those of `Simulation.limits_met`. An outcome that knows more about what it has tested gives a
-    whole `kactors.evidence.verdict.Coverage` as ``coverage``.
-    Its ``probes`` count the states that it has reached, by name. If a limit has ended the run,
-    ``unfinished`` gives the reason, and the run tests nothing. ``accepted_findings`` are those
-    after which it went on.
+    Only the two properties below are required, and the counters that `Subject.sums` names. Reports
+    also use these attributes if the outcome has them:
+
+    * ``virtual_s``: the duration of the run in virtual seconds.
+    * ``faults``: a `kactors.faults.injector.Counts` for each kind of fault. By default, the faults
+      of the plans that the run has injected are counted.
+    * ``limits``: sentences about what was not tested, which become warnings, such as those of
+      `Simulation.limits_met`.
+    * ``coverage``: a whole `kactors.evidence.verdict.Coverage`, for an outcome that knows more
+      about what it has tested.
+    * ``probes``: the number of times that the run has reached each interesting state, by name.
+    * ``unfinished``: the reason, if a limit has ended the run. Such a run tests nothing.
+    * ``accepted_findings``: the accepted failures after which the run went on.
     """
 
     @property
@@ -42,11 +66,12 @@ class SubjectOutcome(Protocol):
 
 OutcomeT = TypeVar("OutcomeT", bound=SubjectOutcome)
 HuntT = TypeVar("HuntT", bound="Hunt[Any]")
-#: Returns a schedule's removable items, and a function that builds a schedule from a subset.
+#: A function that takes a schedule. It returns a list of items that can be removed from it, such as
+#: its faults, and a function that builds the schedule with only some of these items.
 Parts: TypeAlias = Callable[
     [ScheduleT], tuple[Sequence[Any], Callable[[tuple[Any, ...]], ScheduleT]]
 ]
-#: Returns simpler schedules, the simplest first.
+#: A function that takes a schedule, and returns simpler variants of it, the simplest first.
 Simpler: TypeAlias = Callable[[ScheduleT], Iterable[ScheduleT]]
 
 
@@ -55,11 +80,13 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
 
     Attributes:
         name: the name in reports.
-        parts: returns the removable parts of a schedule, the most disruptive ones first.
+        parts: one function for each list of removable items in a schedule, in the order in which
+            they are shrunk. The first one is taken to return the faults.
         simpler: functions that simplify a schedule once no more parts can be removed.
-        sums: names of an outcome's numbers that are added up over all runs.
+        sums: the names of an outcome's counters that are added up over all runs.
         together: the number of schedules that one process runs, to save the cost of its start.
-        returns_outcomes: campaigns see the outcomes of all runs, not only those of failures.
+        returns_outcomes: whether workers send back the outcomes of all runs, and not only those of
+            failures.
         limit_s: CPU seconds after which a run is assumed to be in an endless loop.
         patience: shrinking ends after this many runs in a row without a smaller `size`; None to
             try everything.
@@ -90,7 +117,7 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
     def with_faults(self, names: Sequence[str]) -> Self:
         """Return a subject whose schedules have only the named faults, for ``--fault``.
 
-        By default, the other faults of `kactors.faults` are removed from its `parts`.
+        By default, schedules are drawn as usual, and the other faults are then removed from them.
 
         Raises:
             UnknownFault: the subject has no fault of one of the names.
@@ -100,32 +127,35 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
         return with_only_faults(self, names)
 
     def signature(self, outcome: OutcomeT) -> Hashable:
-        """Return the signature of a failure, which smaller schedules must keep; else None."""
+        """Return the signature of a failure, which shrinking must keep; None if the run passed."""
         return None if outcome.violation is None else violation_text(outcome.violation)
 
     def finding(self, outcome: OutcomeT) -> Notice:
         """Return the first violation of a failed run, whose id groups and accepts failures.
 
-        The id has the `signature` that a subclass defines. Otherwise it has the statement that has
-        raised the violation, or else its text without numbers and quoted values.
+        If a subclass defines `signature`, the id is made from that. The default signature is the
+        whole text, which differs between runs with the same bug. So the id is then made from the
+        statement that has raised the violation, or else from its text without numbers and quoted
+        values.
         """
-        from kactors.runtime.statements import exception_fields  # which --help must not load
+        # Imported late, so that --help does not have to load the runtime.
+        from kactors.runtime.statements import exception_fields
 
         violation, signature = outcome.violation, str(self.signature(outcome))
         text = violation_text(violation)
-        if type(self).signature is Subject.signature:
+        if type(self).signature is Subject.signature:  # the subclass does not override it
             if isinstance(violation, BaseException):
                 return Notice("exception", text, subject=self.name, **exception_fields(violation))
             signature = without_details(text)
         return as_finding(text, self.name, signature or text)
 
     def further_violations(self, outcome: OutcomeT) -> Mapping[str, str]:
-        """Return the texts of a run's violations besides the first, by their other signatures."""
+        """Return the texts of a run's violations besides the first, keyed by their signatures."""
         del outcome
         return {}
 
     def accepting(self, schedule: ScheduleT, ids: Sequence[str]) -> ScheduleT:
-        """Return a schedule whose run goes on after accepted violations, if its runs can."""
+        """Return a schedule whose run goes on after the findings with these ids, if possible."""
         del ids
         return schedule
 
@@ -139,7 +169,7 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
         return len(self.parts[0](schedule)[0]) if self.parts else 0
 
     def size(self, schedule: ScheduleT) -> tuple[int, ...]:
-        """Return the measures by which a schedule is easier to read, the most important first."""
+        """Return the size of a schedule, as measures that are compared in order."""
         return (self.faults(schedule),)
 
     def can_shrink(self, outcome: OutcomeT) -> bool:
@@ -148,7 +178,10 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
         return True
 
     def quicker(self, outcome: OutcomeT) -> Callable[[ScheduleT], ScheduleT]:
-        """Return a function that shortens schedules, if the failure does not need the rest."""
+        """Return a function that shrinking applies to each schedule, to make its run faster.
+
+        For example, the Raft subject drops the final recovery phase if the failure comes earlier.
+        """
         del outcome
         return lambda schedule: schedule
 
@@ -165,12 +198,16 @@ def findings_of(subject: Subject[Any, Any], outcome: Any) -> dict[str, Notice]:
 
 
 def violation_text(violation: object) -> str:
-    """Return the text of a violation; the error of a bare ``assert`` has none, but must count."""
-    return str(violation) or (repr(violation) if violation else "")
+    """Return the text of a violation."""
+    text = str(violation)
+    if not text and violation:
+        # The error of a bare `assert` has no message, but must not be taken for a pass.
+        return repr(violation)
+    return text
 
 
 def _with(schedule: Any, name: str, value: Any) -> Any:
-    """Return an instance of attrs or of a dataclass with another value in a field."""
+    """Return a copy of a schedule (attrs or dataclass) with another value in one field."""
     replace: Any = attrs.evolve if attrs.has(type(schedule)) else dataclasses.replace
     return replace(schedule, **{name: value})
 
@@ -188,7 +225,11 @@ def items_of(name: str) -> Parts[Any]:
 
 
 def plainer(name: str) -> Simpler[Any]:
-    """Return a function for `Subject.simpler` that resets a field's settings to defaults."""
+    """Return a function for `Subject.simpler` that resets settings to their defaults.
+
+    Args:
+        name: the field of a schedule that holds an attrs instance. Each variant resets one setting.
+    """
 
     def simpler_schedules(schedule: Any) -> Iterator[Any]:
         settings = getattr(schedule, name)
@@ -204,7 +245,10 @@ def plainer(name: str) -> Simpler[Any]:
 
 
 def with_ideal_timing(schedule: Any) -> Iterator[Any]:
-    """Yield a schedule without its timing, so that only a failure that is a race keeps it."""
+    """Yield the schedule without random delays; an entry for `Subject.simpler`.
+
+    A shrunk schedule then has such delays only if its failure is a race.
+    """
     if schedule.timing not in {None, "ideal"}:
         yield attrs.evolve(schedule, timing="ideal")
 
@@ -218,11 +262,13 @@ def milder(name: str) -> Simpler[Any]:
 
 @classes.define
 class Hunt(Generic[OutcomeT]):
-    """The totals of a hunt. Subclasses have a field for each number in an outcome.
+    """The totals of a hunt.
+
+    A subclass adds a field for each counter that it sums up, named as in the outcomes.
 
     Attributes:
         schedules: the number of schedules that were run.
-        found: the run that broke a promise, None if none did.
+        found: the outcome of a run with a violation; None if there was none.
     """
 
     schedules: int = 0
@@ -242,23 +288,24 @@ class Hunt(Generic[OutcomeT]):
         self.found = self.found or other.found
 
     def _add_counters(self, other: Any) -> None:
-        for field in attrs.fields(type(self))[2:]:
+        """Add the counters of an outcome or of another hunt to the fields of the subclass."""
+        for field in attrs.fields(type(self))[len(attrs.fields(Hunt)) :]:
             setattr(self, field.name, plus(getattr(self, field.name), getattr(other, field.name)))
 
 
 def plus(first: Any, other: Any) -> Any:
     """Add two numbers, two attrs instances of numbers, or two mappings of these."""
     if isinstance(first, Mapping):
-        return {
-            **first,
-            **other,
-            **{key: plus(first[key], other[key]) for key in first if key in other},
-        }
+        sums = dict(first)
+        for key, value in other.items():
+            sums[key] = plus(first[key], value) if key in first else value
+        return sums
     if attrs.has(type(first)):
-        pairs = ((field.name, field.alias) for field in attrs.fields(type(first)))
-        return type(first)(
-            **{alias: plus(getattr(first, name), getattr(other, name)) for name, alias in pairs}
-        )
+        arguments = {}
+        for field in attrs.fields(type(first)):
+            # The alias is the name of the field in the constructor.
+            arguments[field.alias] = plus(getattr(first, field.name), getattr(other, field.name))
+        return type(first)(**arguments)
     return first + other
 
 
@@ -304,43 +351,55 @@ def shrink_schedule(
         interrupted: called if Ctrl-C or an endless loop ends the search, which then returns the
             smallest so far.
         is_late: asked after each try; the search ends if it returns True.
-        further: the signature of a further violation, which is kept instead of the first.
-        cause: the id of a finding that has to stay, too; one signature may have several.
+        further: the signature of one of the `Subject.further_violations`, to keep that one instead
+            of the first violation.
+        cause: the id of a finding that has to stay, too, because failures with one signature may
+            have different ids.
         each_run: returns a context for each try, such as a limit of its CPU time.
     """
     wanted = subject.signature(outcome)
     assert wanted is not None, "a run that did not fail cannot be shrunk"
     tried: set[ScheduleT] = set()
-    size, fruitless = subject.size(outcome.schedule), 0
+    smallest_size = subject.size(outcome.schedule)
+    runs_without_progress = 0
     quicker: Callable[[ScheduleT], ScheduleT]
 
+    def fails_alike(attempt: OutcomeT) -> bool:
+        signature = subject.signature(attempt)
+        if further:
+            fails = further in {str(signature), *subject.further_violations(attempt)}
+        else:
+            fails = signature == wanted
+        if fails and cause:
+            return any(finding.id == cause for finding in findings_of(subject, attempt).values())
+        return fails
+
     def try_schedule(schedule: ScheduleT) -> OutcomeT | None:
-        nonlocal size, fruitless
+        """Run a candidate for `search`; return its outcome if it fails in the same way."""
+        nonlocal smallest_size, runs_without_progress
         if schedule in tried:
             return None
         tried.add(schedule)
         with each_run():
-            outcome = subject.run(quicker(schedule))
+            attempt = subject.run(quicker(schedule))
         if progress is not None:
             progress(search.best)
-        signature = subject.signature(outcome)
-        fails = signature == wanted
-        if further:
-            fails = further in {str(signature), *subject.further_violations(outcome)}
-        if fails and cause:
-            fails = any(finding.id == cause for finding in findings_of(subject, outcome).values())
-        fruitless += 1
-        if fails and subject.size(schedule) < size:
-            size, fruitless = subject.size(schedule), 0
-        if is_late() or fruitless == subject.patience:
-            search.left = 0
-        return outcome if fails else None
+        fails = fails_alike(attempt)
+        runs_without_progress += 1
+        if fails and subject.size(schedule) < smallest_size:
+            smallest_size, runs_without_progress = subject.size(schedule), 0
+        if is_late() or runs_without_progress == subject.patience:
+            search.left = 0  # with no runs left, the search tries nothing further
+        return attempt if fails else None
 
+    # `Search` does the delta debugging, and keeps the smallest failing schedule in `best`.
     best: ScheduleT = outcome.schedule
     search = Search(best, outcome, try_schedule, sys.maxsize if runs is None else runs)
     before = None
     try:
+        # This may run a schedule, so it belongs where an interrupt is handled.
         quicker = subject.quicker(outcome)
+        # One simplification can make another possible, so repeat until a round changes nothing.
         while before is not search.best and search.left > 0:
             before = search.best
             for parts in subject.parts:

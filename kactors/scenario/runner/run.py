@@ -1,9 +1,24 @@
-"""A single run of a scenario, in virtual time, and its outcome.
+"""Runs a scenario once, in virtual time, and returns its outcome.
 
-The phases are: *start*, until the cluster has settled for the first time
-(`RunEnvironment.come_up`); *chaos*, from scenario time 0 until ``chaos_s``; then the faults that
-affect the core are ended, and it must *converge*: settle and stay so for ten seconds (Anvil's
-eventually stable reconciliation), with every goal met.
+A scenario describes a cluster, its workload, the faults to inject, a *script* of an administrator's
+steps, and the user's assertions, which are called *goals*. *Oracles* are the built-in checks of
+Kubernetes' invariants. A failed goal or oracle is a *violation*. The `RunEnvironment` holds the
+simulated cluster, the oracles and the records; this module takes it through three phases:
+
+1. *Start*: the cluster boots, until it has *settled*: its nodes and workloads are ready, and its
+   controllers have nothing left to do. Scenario time 0 is the end of this phase.
+2. *Chaos*: until ``chaos_s``, the faults are injected, and the script and the clients run.
+3. *Convergence*: the faults end on the *core*, which is the set of hosts that have to recover (by
+   default, all). The cluster must then settle within ``converge_s`` and stay settled for ten
+   seconds, with every goal met. This is Anvil's "eventually stable reconciliation".
+
+`run` does all of this. A search of many seeds calls the parts itself, because neighbouring seeds
+share their first phase: it calls `prepare` and `RunEnvironment.come_up` once, and then `resume` in
+a forked process for each seed. `Course` carries out the second and third phases.
+
+`without_faults` makes the reference runs with which ``Options.reference`` compares the final state.
+`is_alike_until` tells whether a fork of a running scenario can go on as a variant of it, which
+saves shrinking from running each variant from the start.
 """
 
 from collections.abc import Callable, Sequence
@@ -19,6 +34,7 @@ from kactors.evidence.digest import Digest
 from kactors.evidence.notice import Notice
 from kactors.evidence.trace import Recorder
 from kactors.evidence.verdict import Coverage, Evidence
+from kactors.faults.fault import Fault
 from kactors.faults.injector import Injector
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
@@ -30,7 +46,6 @@ from kactors.scenario.oracles import ORACLES
 from kactors.scenario.oracles.end_state import EndRecorder, References, SameEnd
 from kactors.scenario.runner.availability import availability_of
 from kactors.scenario.runner.client_runner import ClientRunner
-from kactors.scenario.runner.convergence import Awaited, unsettled
 from kactors.scenario.runner.coverage import coverage_of
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.runner.goal_checker import GoalChecker
@@ -40,7 +55,6 @@ from kactors.scenario.runner.timeline import fault_spans
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.token import token_for
 from kactors.scenario.why.explanation import Explanation
-from kactors.scenario.why.nodes import lasting_pressure
 from kactors.scenario.why.pods import explain_step, troubled
 from kactors.transport.latency import Uniform
 
@@ -55,20 +69,21 @@ __all__ = [
     "without_faults",
 ]
 
-#: Fields of a scenario on which its run depends from the beginning.
-_ALIKE: Final = ("script", "calls", "clients", "api_clients", "load", "budget", "core")
-#: Time for which a cluster must stay settled.
-_HELD_S = 10
-#: The multiple of ``converge_s`` after which a run ends even if it still makes progress.
+#: The fields of a scenario that take effect at time 0, so that a run cannot change them later.
+_FIXED_FIELDS: Final = ("script", "calls", "clients", "api_clients", "load", "budget", "core")
+#: The seconds for which a cluster must stay settled at the end.
+_HELD_S: Final = 10
+#: An oracle that needs more time can extend the last phase up to this multiple of ``converge_s``.
 _OVERTIME: Final = 3
-#: The time after the healing in which every informer catches up: it may need 45 s to give up a dead
-#: connection, and then backs off twice for up to 60 s.
+#: The seconds after the end of the faults in which every informer catches up. It may need 45 s to
+#: give up a dead connection, and then backs off twice for up to 60 s.
 _CATCH_UP_S: Final = 180
-#: Maximum pods that an outcome explains.
-_PODS_MAX = 50
-#: In the last run without faults, the user's programs are slower, and steps begin later.
-_SLOWER: Final = Uniform(0.02, 0.1)
-_LATER_S: Final = 3.0
+#: The maximum number of troubled pods that an outcome explains.
+_PODS_MAX: Final = 50
+#: The third reference run delays the messages of the user's code by these seconds.
+_REFERENCE_LATENCY: Final = Uniform(0.02, 0.1)
+#: It also postpones the steps of the script by these seconds.
+_REFERENCE_POSTPONEMENT_S: Final = 3.0
 
 
 @classes.frozen(kw_only=True)
@@ -76,17 +91,18 @@ class Options:
     """The options of a run, which do not influence the simulation.
 
     Attributes:
-        paranoid: decode every object separately for each receiver: slower, and the same digest.
-        trace: keep a structured trace.
-        digest: takes every delivery into account.
-        oracles: the oracles that check the run; all by default.
-        reference: compare the end with that of the same run without faults, which costs as much;
-            up to three times as much if they differ.
-        keep_going: go on after the first violation, to the end that a run without any would have:
-            it shows whether, and when, the cluster recovers. The digest is that of the longer run.
-        acceptance: the known violations, after which the run goes on in any case.
-        each_second: called after each second of virtual time; returns whether to end the run there.
-        why: names of pods of which the outcome says what became of them, and why.
+        paranoid: decode every API object separately for each receiver, instead of sharing it. This
+            is slower, and must give the same digest.
+        trace: keep a structured trace of the run.
+        digest: the hash to which every delivered message is added. Equal digests mean equal runs.
+        oracles: the constructors of the oracles that check the run; all by default.
+        reference: compare the final state with that of the same run without faults. This takes one
+            further run, or up to three if the states differ.
+        keep_going: go on after the first violation, to see whether and when the cluster recovers.
+            The digest is then that of the longer run.
+        acceptance: the violations that the user has accepted as known. They never end a run.
+        each_second: called after each second of virtual time; returns True to end the run there.
+        why: the names of pods for which the outcome explains what became of them.
     """
 
     paranoid: bool = False
@@ -106,17 +122,21 @@ def run(
     """Run a scenario; return its outcome, and the trace if it was requested.
 
     Raises:
-        InvalidTopology, InvalidScenario: the scenario asks for what cannot be.
+        InvalidTopology, InvalidScenario: the scenario is invalid.
         GoalRaised: a goal's predicate raised.
     """
+    # `drawn` makes the random choices of a scenario, such as its faults, for this seed. If an
+    # oracle needs more than the fast level of detail simulates, the run uses the exact level.
     scenario = at_needed_detail(scenario.drawn(seed), options.oracles if options else ())
     with prepare(scenario, seed, options) as environment:
         environment.come_up()
         outcome = resume(environment, scenario, seed)
         if options is not None and options.why:
-            fates = tuple(fate for name in options.why for fate in environment.explain(name))
-            whole = Explanation.merged(map(environment.explanation_for, options.why))
-            outcome = attrs.evolve(outcome, explanations=fates, explanation=whole)
+            pod_fates = []
+            for name in options.why:
+                pod_fates += environment.explain(name)
+            explanation = Explanation.merged(map(environment.explanation_for, options.why))
+            outcome = attrs.evolve(outcome, explanations=tuple(pod_fates), explanation=explanation)
         return outcome, environment.world.recorder
 
 
@@ -141,6 +161,7 @@ def prepare(scenario: Scenario, seed: int, options: Options | None = None) -> Ru
         each_second=options.each_second,
     )
     if options.reference:
+        # The oracle `SameEnd` asks for the reference runs only when it needs them, at the end.
         references = References(partial(_reference_for, environment, options.each_second))
         environment.watch(partial(SameEnd, references=references))
     return environment
@@ -157,25 +178,26 @@ def resume(
     """Run a scenario from time 0 on, in a started environment, which can be used only once.
 
     Args:
-        environment: the started environment of this run, or of another with the same beginning.
+        environment: one whose cluster has come up, for this seed or one that shares its start.
         scenario: the result of `Scenario.drawn`.
         seed: the seed of the run.
         at_second: called at the beginning of each second of the chaos phase, with its number.
-        held_s: the time for which the cluster must stay settled, if it is not the usual one.
+        held_s: the time for which the cluster must stay settled, instead of ten seconds.
     """
     assert environment.suits(scenario, seed), (
         f"seed {seed} of {scenario.name} begins in another way"
     )
-    environment.part(scenario, seed)
+    environment.part(scenario, seed)  # from here on, the run depends on its own seed
     course = Course(environment, at_second)
-    course.held_s = held_s or course.held_s
+    if held_s:
+        course.held_s = held_s
     return course.run()
 
 
 def _reference_for(
     environment: RunEnvironment, each_second: Callable[[RunEnvironment], bool] | None, variant: int
 ) -> EndState | None:
-    """Return an end without faults for a run that is about to end; see `without_faults`."""
+    """Return a reference state for a run that is about to end; see `without_faults`."""
     failed = failed_steps(environment)
     return without_faults(environment.scenario, environment.seed, variant, failed, each_second)
 
@@ -194,8 +216,12 @@ def without_faults(
 ) -> EndState | None:
     """Return the end state of a run without faults; None if it is not comparable.
 
-    There is none if the run fails without faults, too, if only a part of the cluster is healed, or
-    if other steps fail. Goals are awaited, but may fail: some expect the effect of a fault.
+    It is not comparable if the reference run does not settle, if only a part of the cluster is
+    healed, or if the two runs differ in the steps that fail. Goals are awaited, but may fail,
+    because some expect the effect of a fault.
+
+    The variants show which parts of the final state depend on chance even without faults, so that a
+    difference in these parts is not reported.
 
     Args:
         variant: 0 for the same run; 1 for another seed, from the start of the cluster on; 2 for a
@@ -208,20 +234,28 @@ def without_faults(
     if scenario.core != "everything":
         return None
     faultless = attrs.evolve(scenario, faults=FaultPlan())
-    if variant:
+    if variant >= 1:
+        # These would switch the run back to the seeds of the original.
         faultless = attrs.evolve(faultless, later_seeds=())
-    if variant > 1:
-        programs = (program.name for program in scenario.programs)
-        own = (*controller_hosts(scenario.controllers), *programs)
-        chaos_s = scenario.chaos_s + _LATER_S
-        slow = [Delay(host, "*", _SLOWER, start=At(0), end=For(chaos_s)) for host in own]
-        script = [attrs.evolve(step, at_s=step.at_s + _LATER_S) for step in scenario.script]
+    if variant >= 2:
+        program_hosts = [program.name for program in scenario.programs]
+        users_hosts = [*controller_hosts(scenario.controllers), *program_hosts]
+        chaos_s = scenario.chaos_s + _REFERENCE_POSTPONEMENT_S
+        delays = tuple(
+            Delay(host, "*", _REFERENCE_LATENCY, start=At(0), end=For(chaos_s))
+            for host in users_hosts
+        )
+        script = [
+            attrs.evolve(step, at_s=step.at_s + _REFERENCE_POSTPONEMENT_S)
+            for step in scenario.script
+        ]
         faultless = attrs.evolve(
-            faultless, faults=FaultPlan(tuple(slow)), script=script, chaos_s=chaos_s
+            faultless, faults=FaultPlan(delays), script=script, chaos_s=chaos_s
         )
 
     def record_end_state() -> EndState | None:
         options = Options(oracles=(partial(EndRecorder, variant=variant),), each_second=each_second)
+        # `SHARED` neighbouring seeds have the same start, so a step of that size gives another.
         with prepare(faultless, seed + SHARED * variant, options) as environment:
             environment.come_up()
             environment.part(faultless, environment.seed)
@@ -230,7 +264,9 @@ def without_faults(
         assert isinstance(recorder, EndRecorder), recorder
         return recorder.state if failed_steps(environment) == list(failed) else None
 
-    state = in_copy(record_end_state)  # the run that asks goes on afterwards
+    # A forked process makes the run, because the calling run goes on afterwards. The result is a
+    # `Death` if that process has died.
+    state = in_copy(record_end_state)
     return None if isinstance(state, Death) else state
 
 
@@ -240,37 +276,56 @@ def is_alike_until(at_s: int, scenario: Scenario, other: Scenario) -> bool:
     Args:
         at_s: the second, up to and including its beginning.
         scenario: from `Scenario.drawn`; its run has reached that second without a violation.
-        other: the other one, drawn, too.
+        other: a variant of it with the same cluster and workload, also from `Scenario.drawn`.
     """
-    if at_s >= other.chaos_s or not set(map(repr, other.goals)) <= set(map(repr, scenario.goals)):
+    if at_s >= other.chaos_s:
         return False
-    plans = [
-        [
-            fault
-            for fault in variant.plan
-            if not isinstance(fault.start, At) or fault.start.seconds <= at_s
-        ]
-        for variant in (scenario, other)
+    # A goal can be dropped later, but a new one would not have been checked so far.
+    if not set(map(repr, other.goals)) <= set(map(repr, scenario.goals)):
+        return False
+    if _faults_armed_by(at_s, scenario) != _faults_armed_by(at_s, other):
+        return False
+    if _seeds_used_before(at_s, scenario) != _seeds_used_before(at_s, other):
+        return False
+    # In a run with any fault, even one that is still to come, steps wait for each other.
+    if scenario.script and bool(scenario.plan) != bool(other.plan):
+        return False
+    return all(getattr(scenario, name) == getattr(other, name) for name in _FIXED_FIELDS)
+
+
+def _faults_armed_by(at_s: int, scenario: Scenario) -> list[Fault]:
+    """Return the faults that may have begun by a second: all but those with a later fixed time."""
+    return [
+        fault
+        for fault in scenario.plan
+        if not isinstance(fault.start, At) or fault.start.seconds <= at_s
     ]
-    seeds = [
-        [pair for pair in variant.later_seeds if pair[0] < at_s] for variant in (scenario, other)
-    ]
-    return (
-        plans[0] == plans[1]
-        and seeds[0] == seeds[1]
-        # Even faults that are still to come make steps wait for each other.
-        and (not scenario.script or bool(scenario.plan) == bool(other.plan))
-        and all(getattr(scenario, name) == getattr(other, name) for name in _ALIKE)
-    )
+
+
+def _seeds_used_before(at_s: int, scenario: Scenario) -> list[tuple[int, int]]:
+    """Return the changes of the seed that a run has made before a second."""
+    return [(second, seed) for second, seed in scenario.later_seeds if second < at_s]
 
 
 class Course:
-    """The part of a run from scenario time 0 on.
+    """The chaos and convergence phases of a run, which begin at scenario time 0.
+
+    The cluster advances by one virtual second at a time. After each, the goals and the clients are
+    checked against a view of its state. Violations go to `RunEnvironment.object_to`, and
+    `RunEnvironment.ends` then says whether the run has to stop.
 
     Args:
-        environment: of the run; its cluster has come up.
+        environment: the environment of the run, whose cluster has come up.
         at_second: called at the beginning of each second of the chaos phase, with its number.
         judges_goals: whether a goal that fails is a violation.
+
+    Attributes:
+        held_s: the seconds for which the cluster must stay settled at the end.
+        liveness: whether the cluster has to recover. If the scenario's faults go beyond what
+            Kubernetes promises to survive, only safety is checked.
+        api_load: the clients that read and write through the API servers.
+        clients: runs the user's functions that use the application.
+        injector: starts and ends the faults.
     """
 
     def __init__(
@@ -282,7 +337,7 @@ class Course:
     ) -> None:
         self.environment = environment
         self._at_second = at_second
-        self._was_outdated = False
+        self._had_outdated_clients = False
         self.held_s = _HELD_S
         self.scenario = scenario = environment.scenario
         self.clock = environment.clock
@@ -318,13 +373,14 @@ class Course:
     def _run_phases(self, begin: Callable[[], None]) -> Outcome:
         began = perf_counter()
         environment = self.environment
-        with environment.bugs_found():
+        with environment.bugs_found():  # an exception of a component becomes a violation
             if environment.is_up and not environment.ends:
                 begin()
                 if self._chaos():
                     self._converge()
             if environment.is_up and not environment.ends:
                 self.goal_checker.finish(self.clock.now_s)
+        # A failed assertion in a program of the user counts, even if nothing has noticed it.
         for failed in environment.world.simulation.unhandled.assertions():
             signature = f"program: {failed.origin.program} has not handled {failed.kind}"
             at_s = self.clock.seconds(failed.origin.at_ns)
@@ -342,8 +398,9 @@ class Course:
         environment.start_load()
         self.injector.start(until_s=0.0)
         environment.admin.has_faults = bool(self.scenario.plan)
-        # A program's webhook holds steps up while it is down; their retries would race afterwards.
         environment.admin.script = self.scenario.script
+        # A program may serve a webhook, which holds steps up while it is down. Their retries would
+        # race afterwards, so with programs the steps run in order.
         environment.admin.start(self.scenario.script, in_order=bool(self.scenario.programs))
         self.goal_checker.look(environment.view())
 
@@ -360,23 +417,31 @@ class Course:
         return True
 
     def _begin_second(self, now_s: int) -> None:
-        """Arm the faults of this second only: later ones may differ in a copy of the run."""
+        """Switch the seed if the scenario says so, and schedule the faults of this second."""
         if self._at_second is not None:
             self._at_second(self, now_s)
         for at_s, seed in self.scenario.later_seeds:
             if at_s == now_s:
                 self.environment.world.reseed(seed)
+        # Later faults are not scheduled yet, because a fork of the run may `replace` them.
         self.injector.arm(until_s=now_s + 1)
 
     def _converge(self) -> None:
         """Heal the core, and run until it has settled, or for ``converge_s``."""
         environment, scene = self.environment, self.environment.scene
         environment.timeline.phases["converge"] = self.clock.now_s
-        # The administrator and the clients have to reach the core, too.
-        outside = [name for name in environment.world.hosts if name not in self.scenario.hosts]
-        self.injector.heal(None if self.scenario.core == "everything" else (*scene.core, *outside))
-        held, since_step, waiting = 0, 0, list[Awaited]()
-        while self._has_time() or (held >= self.held_s and self._may_catch_up()):
+
+        if self.scenario.core == "everything":
+            self.injector.heal(None)
+        else:
+            # The administrator and the clients, whose hosts are not in the cluster, have to reach
+            # the core, too.
+            outside = [name for name in environment.world.hosts if name not in self.scenario.hosts]
+            self.injector.heal((*scene.core, *outside))
+        settled_s = 0  # for how long the cluster has been settled without a break
+        script_done_s = 0  # for how long no step of the script has been pending
+        waiting: list[Awaited] = []  # the conditions that keep the cluster from being settled
+        while self._has_time() or (settled_s >= self.held_s and self._may_catch_up()):
             view = environment.second(healed=scene.core)
             self.goal_checker.look(view)
             self.clients.look(view)
@@ -384,42 +449,58 @@ class Course:
                 return
             waiting = list(unsettled(view, environment.scenario.goals))
             # One settled second proves little: controllers act on timers and retries.
-            held = 0 if waiting else held + 1
-            since_step = 0 if environment.admin.pending else since_step + 1
-            may_finish = min(held, since_step) >= self.held_s and not (
-                self.goal_checker.waits or self.clients.waits or environment.programs.may_be_looping
-            )
-            if may_finish and not any(oracle.waits() for oracle in environment.oracles):
+            settled_s = 0 if waiting else settled_s + 1
+            script_done_s = 0 if environment.admin.pending else script_done_s + 1
+            if min(settled_s, script_done_s) >= self.held_s and not self._has_undecided_checks():
                 break
-        self._finish_run(converged=held >= self.held_s)
+        converged = settled_s >= self.held_s
+        self._finish_run(converged=converged)
+        if converged or environment.ends or not self.liveness:
+            return
         if not waiting:
-            text = f"it was settled for only the last {held} s: give the scenario more converge_s"
+            text = (
+                f"it was settled for only the last {settled_s} s: give the scenario more converge_s"
+            )
             waiting = [Awaited("time", text)]
-        if held < self.held_s and not environment.ends and self.liveness:
-            # The first entry makes the signature, and only the first few are shown.
-            pressure = lasting_pressure(environment.records, scene.core)
-            waiting[1:1] = [Awaited("nodes", text) for text in pressure]
-            environment.object_to_waiting("did not settle", waiting)
+        # Lasting pressure on nodes is a likely cause, so it belongs among the few entries that are
+        # shown. It must not be the first, which makes the signature: the text by which equal
+        # failures are recognized.
+        pressure = [
+            Awaited("nodes", text) for text in lasting_pressure(environment.records, scene.core)
+        ]
+        environment.object_to_waiting("did not settle", [waiting[0], *pressure, *waiting[1:]])
+
+    def _has_undecided_checks(self) -> bool:
+        """Return whether a goal, a client, a program or an oracle needs the run to go on."""
+        environment = self.environment
+        if self.goal_checker.waits or self.clients.waits or environment.programs.may_be_looping:
+            return True
+        return any(oracle.waits() for oracle in environment.oracles)
 
     def _has_time(self) -> bool:
+        """Return whether the convergence phase may go on."""
         spent = (self.clock.now_s - self.scenario.chaos_s) / self.scenario.converge_s
+        if spent < 1:
+            return True
         oracles = self.environment.oracles
-        return spent < 1 or (
-            spent < _OVERTIME and any(oracle.needs_more_time() for oracle in oracles)
-        )
+        return spent < _OVERTIME and any(oracle.needs_more_time() for oracle in oracles)
 
     def _may_catch_up(self) -> bool:
-        """Return whether it is too early to say that outdated clients of the API will stay so.
+        """Return whether a client of the API with an outdated cache may still catch up.
 
-        The application's clients wait for those, so they get the time to finish afterwards.
+        An example is a kube-proxy whose watch was cut. The application's clients wait for it, so
+        they get the time to finish afterwards.
         """
         if self.clock.now_s - self.scenario.chaos_s >= _CATCH_UP_S:
             return False
         is_outdated = self.environment.has_outdated_clients()
-        self._was_outdated |= is_outdated
-        return is_outdated or (self._was_outdated and self.clients.waits)
+        if is_outdated:
+            self._had_outdated_clients = True
+            return True
+        return self._had_outdated_clients and self.clients.waits
 
     def _finish_run(self, *, converged: bool) -> None:
+        """Make the final checks of the clients, the oracles and the steps of the script."""
         environment = self.environment
         environment.timeline.phases["end"] = self.clock.now_s
         self.api_load.stop()
@@ -429,6 +510,7 @@ class Course:
         if not self.liveness:
             return
         admin = environment.admin
+        # For each record of the timeline, its step with real hosts in the place of roles.
         aimed = {record: admin.aimed.get(key) for key, record in admin.performed.items()}
         for step in environment.timeline.steps:
             if not step.done and not step.may_fail:
@@ -443,11 +525,13 @@ class Course:
     # -- the end ---------------------------------------------------------------------------
 
     def _coverage(self, *, is_finished: bool) -> Coverage:
+        """Return what the run has tested, without which it is inconclusive instead of passed."""
         scenario = self.scenario
         coverage = coverage_of(
             self.environment, [self.goal_checker], random_faults=scenario.is_drawn
         )
-        # Scenarios that share a file of accepted ids may well have goals with the same names.
+        # The id of each warning names the scenario, because scenarios that share a file of accepted
+        # ids may have goals with the same names. A part that was tested has no warning.
         untested = {
             key: warning and warning.within(scenario=scenario.name)
             for key, warning in coverage.untested.items()
@@ -473,7 +557,9 @@ class Course:
         coverage = self._coverage(is_finished=is_finished)
         timeline.goals = list(self.goal_checker.outcomes())
         digest = world.network.digest
-        assert world.probes is not None, "a stage has probes"
+        assert world.probes is not None, (
+            "the world of a run counts the rare code paths that it reaches"
+        )
         return Outcome(
             scenario=self.scenario.as_saved(environment.seed),
             seed=environment.seed,
@@ -484,6 +570,7 @@ class Course:
             virtual_s=world.time,
             wall_s=wall_s,
             faults=self.injector.counts(),
+            # A probe marks a rare code path. Those that were never reached are listed with 0.
             probes={**dict.fromkeys(world.probes.never_hit, 0), **world.probes.hits},
             replay=str(token_for(self.scenario, environment.seed)),
             timeline=timeline,

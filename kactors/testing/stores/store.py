@@ -1,4 +1,16 @@
-"""The description of a store: commands, client and consistency model."""
+"""The description of a replicated data store that the user wants to test, and its validation.
+
+kactors tests a store such as etcd in the manner of Jepsen. It runs the store's real executables on
+simulated hosts, the *members*. Several clients send requests while faults are injected, and the
+recorded history is then checked against the consistency that the store promises.
+
+The user writes a Python file with one `Store`, which has the command line of each member and a
+small client class. `load_store` loads that file. The methods of the client decide which *workloads*
+(patterns of requests, each with its own check) the store gets; see `WORKLOADS`.
+
+This module runs nothing. A `Store` validates itself when it is created, so that a mistake is
+reported with the name of its field, before any member starts.
+"""
 
 import inspect
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -16,10 +28,14 @@ from kactors.search.user_code import CannotLoad, load
 
 #: The properties that a store can promise.
 PROMISES: Final = ("linearizable", "durable")
-#: The kinds of faults that a run can have, unless a store names its own.
+#: The default of `Store.faults`. Most are keys of `FAMILIES`. "pause" freezes a whole host, and
+#: "stop" only its processes, as SIGSTOP does.
 FAULTS: Final = ("power", "kill", "pause", "stop", "cut", "slow", "clock")
-#: Names that stand for several faults; one that is listed twice is drawn twice as often. Because
-#: ``cut`` is a family here, the single fault of that name is written ``cut-link``.
+#: Short names for groups of the faults in `VOCABULARY`, which has all faults by their names. A
+#: fault that is listed twice is chosen twice as often. A "bounce" is a power failure with a
+#: restart; "mute" and "deaf" block a member's outgoing or incoming traffic; "bridge" and "ring" are
+#: partitions whose sides overlap. Because "cut" is a family here, users write "cut-link" for the
+#: single fault of that name.
 FAMILIES: Final[Mapping[str, tuple[str, ...]]] = {
     "power": ("bounce", "bounce-majority", "bounce-all"),
     "kill": ("reboot",),
@@ -28,26 +44,30 @@ FAMILIES: Final[Mapping[str, tuple[str, ...]]] = {
     "clock": ("clock-jump", "clock-back", "clock-drift"),
     "disk": ("stalled-disk",),
 }
-#: All kinds that a store can name.
+#: All names that `Store.faults` may contain, without duplicates.
 _KINDS: Final = tuple(dict.fromkeys((*FAMILIES, *VOCABULARY)))
-#: The operations that change the members.
+#: The operations that change the membership of the cluster.
 MEMBERSHIP: Final = ("add_voter", "add_learner", "remove")
 #: The operations of an administrator that a store can have; each is a method of its client.
+#: "transfer" moves the leadership to another member.
 OPERATIONS: Final = ("snapshot", "transfer", *MEMBERSHIP)
-#: The workloads, each with the methods by which a client offers it.
+#: The workloads, each with the methods that a client needs for it.
 WORKLOADS: Final[Mapping[str, tuple[str, ...]]] = {
     "registers": ("read", "write"),
     "appends": ("append", "read_list"),
     "transactions": ("transact",),
     "queue": ("enqueue", "dequeue"),
 }
+# The defaults of `Store.clients`, `Store.keys` and `Store.recovery`.
 CLIENTS: Final = 4
 KEYS: Final = 2
 RECOVERY_S: Final = 30.0
-#: The largest value of each setting of the clients.
+#: The maximum values of these fields of `Store`.
 MOST: Final[Mapping[str, int]] = {"clients": 100, "keys": 1000, "rate": 10_000, "duration": 3600}
+#: ``start`` and ``recovery`` must be below these seconds, which also rules out infinity.
+_SECONDS_MAX: Final = 1e6
 
-#: The methods of a client, with their parameters.
+#: All methods that a client may have, with their parameters.
 _METHODS: Final[Mapping[str, tuple[str, ...]]] = {
     "read": ("key",),
     "write": ("key", "value"),
@@ -79,7 +99,7 @@ class BrokenPromise(Exception):
 def _commands_as_tuples(members: Any) -> Any:
     """Convert the commands of each member to a tuple."""
     if not isinstance(members, Mapping):
-        return members
+        return members  # the validation reports it, with a better message than a converter could
     return {
         name: (command,) if isinstance(command, str) else as_tuple(command)
         for name, command in members.items()
@@ -88,30 +108,34 @@ def _commands_as_tuples(members: Any) -> Any:
 
 @attrs.frozen(kw_only=True)
 class Store:
-    """A replicated store.
+    """A replicated store under test.
+
+    A client is an object that talks to one member. Its methods may block:
+
+    * ``read(key)`` returns a string or None, and ``write(key, value)`` sets a key.
+    * ``cas(key, expected, new)`` is optional, and returns whether it has set the key.
+    * ``append(key, value)`` with ``read_list(key)``, ``transact(steps)``, and ``enqueue(value)``
+      with ``dequeue()`` each add a workload. With any of them, ``read`` and ``write`` are optional.
+    * ``is_leader()`` is optional, and lets faults target the leader.
+    * ``read_local(key)`` is optional. With it, the test checks that every member catches up.
+
+    An exception means that it is unknown whether a write has happened. Two classes are special:
+    `Refused` says that it has not, and `BrokenPromise` ends the run with a failure.
 
     Attributes:
         members: the command of each member by the name of its host, or a list of commands.
-        client: called with the name of a member; returns an object with the methods ``read(key)``,
-            which returns a string or None, ``write(key, value)`` and, if the store has it,
-            ``cas(key, expected, new)``, which returns whether it has set the key. They may block.
-            An exception means that it is unknown whether a write has happened, unless it is
-            `Refused`, or `BrokenPromise`, which ends the run. If the class has ``is_leader()``,
-            faults use it to target the leader; if it has ``read_local(key)``, every member has to
-            catch up. With ``append(key, value)`` and ``read_list(key)``, with ``transact(steps)``,
-            or with ``enqueue(value)`` and ``dequeue()``, it also gets those workloads; a class
-            that has one of them needs no ``read`` and ``write``.
+        client: called with the name of a member; returns a client. Usually this is a class.
         promise: ``linearizable``; or ``durable``, if reads may be stale while there are faults,
             and acknowledged writes must not get lost.
         faults: the kinds of faults that it has to survive, by default `FAULTS`; choose from
-            `FAMILIES` and of `kactors.faults.vocabulary.VOCABULARY`.
+            `FAMILIES` and from `kactors.faults.vocabulary.VOCABULARY`.
         start: the least number of seconds until clients begin; they also wait for a first write.
         recovery: seconds after the last fault in which it has to answer again. The default grows
             with the time that the store needs to fail over.
-        environment: further variables of its programs.
+        environment: further environment variables for the members' commands.
         operations: those of `OPERATIONS` that the store has. The client needs a method for each:
             ``snapshot()``, and the others with the name of a member.
-        spares: members that run from the start, but belong to the group only once they are added.
+        spares: members that run from the start, but join the cluster only when they are added.
         may_exit: False to fail the run if a member exits with an error.
         setup: called with the name of a member before the clients begin, to create a table, for
             example. After an exception, it is called again with the next member.
@@ -143,20 +167,22 @@ class Store:
     isolation: str | None = None
 
     def __attrs_post_init__(self) -> None:
-        for problem in self._problems():
+        # Only the first problem is looked for, because later checks rely on the earlier ones.
+        problem = next(self._problems(), None)
+        if problem is not None:
             raise StoreError(problem)
 
-    def _problems(self) -> Any:
+    def _problems(self) -> Iterator[str]:
         """Yield the errors in the description, with remedies."""
-        members: Any = self.members  # users' files are not typed
+        # Users can pass anything. Here and below, `Any` keeps mypy from assuming the declared type.
+        members: Any = self.members
         if not isinstance(members, Mapping) or not members:
             yield "members: give a dict with the command of each member by its name"
             return
         for name, commands in members.items():
             if not isinstance(name, str) or not name.replace("-", "").isalnum():
                 yield f"members: {name!r} is not a valid host name: use letters, digits and '-'"
-            texts = isinstance(commands, tuple) and all(isinstance(c, str) for c in commands)
-            if not texts or not commands or not all(command.strip() for command in commands):
+            if not _are_commands(commands):
                 yield f"members: {name} needs a command, or a list of commands, as strings"
         yield from self._problems_of_settings()
         yield from self._problems_of_workloads()
@@ -168,13 +194,15 @@ class Store:
         choices = {"faults": _KINDS, "operations": OPERATIONS, "spares": tuple(members)}
         for field, known in choices.items():
             for name in getattr(self, field):
-                if (present_name(name) if field == "faults" else name) not in known:
+                # A fault may also be given by its name in an earlier release.
+                canonical_name = present_name(name) if field == "faults" else name
+                if canonical_name not in known:
                     yield f"{field}: {name!r} is not one of {', '.join(known)}"
         if set(members) <= set(self.spares):
             yield "spares: at least one member has to belong to the group from the start"
         for field in ("start", "recovery"):
             value: Any = getattr(self, field)
-            if not isinstance(value, int | float) or not 0 < value < 1e6:
+            if not isinstance(value, int | float) or not 0 < value < _SECONDS_MAX:
                 yield f"{field}: {value!r} is not a positive number of seconds"
         client: Any = self.client
         if not callable(client):
@@ -185,6 +213,7 @@ class Store:
     def _problems_of_workloads(self) -> Iterator[str]:
         for field in ("clients", "keys"):
             value: Any = getattr(self, field)
+            # Not `isinstance`, which would accept True.
             if type(value) is not int or not 0 < value <= MOST[field]:
                 yield f"{field}: {value!r} is not a whole number from 1 to {MOST[field]}"
         for field in ("rate", "duration"):
@@ -201,8 +230,18 @@ class Store:
             yield "setup: give a function that takes the name of a member, and blocks"
 
 
+def _are_commands(commands: Any) -> bool:
+    """Return whether a value is a tuple of at least one string, none of which is blank."""
+    if not isinstance(commands, tuple) or not commands:
+        return False
+    return all(isinstance(command, str) and command.strip() for command in commands)
+
+
 def offered_workloads(methods: Collection[str]) -> tuple[str, ...]:
-    """Return the workloads of a client with these methods; without any, that of the registers."""
+    """Return the workloads for which a client has all methods.
+
+    If there are none, the result is "registers", so that its methods are reported as missing.
+    """
     offered = [name for name, needed in WORKLOADS.items() if set(needed) <= set(methods)]
     return tuple(offered or ["registers"])
 
@@ -211,18 +250,24 @@ def _problems_of_methods(client: type, operations: tuple[str, ...]) -> Iterator[
     """Yield the errors in the methods of a client class."""
     name = client.__name__
     offered = offered_workloads(dir(client))
-    # A single method of a workload may be a helper of the class, with any parameters.
-    unused = [method for one in WORKLOADS if one not in offered for method in WORKLOADS[one]]
+    # The methods of other workloads are not checked. A class that has `append` but no `read_list`,
+    # for example, may use that name for a helper with any parameters.
+    unused: list[str] = []
+    for workload, methods in WORKLOADS.items():
+        if workload not in offered:
+            unused += methods
     for method, parameters in _METHODS.items():
         function = getattr(client, method, None)
         if method in unused or (method in OPERATIONS and method not in operations):
             continue
         if function is None:
             if method in {"read", "write", *operations}:
-                yield f"client: {name} has no method {method!r}"
+                signature = f"{method}({', '.join(('self', *parameters))})"
+                yield f"client: {name} has no method {method!r}: add {signature}"
         elif inspect.iscoroutinefunction(function):
             yield f"client: {name}.{method} is a coroutine: write a method that blocks"
         else:
+            # The function comes from the class, so an ordinary method still expects `self`.
             attribute = inspect.getattr_static(client, method, None)
             instance = () if isinstance(attribute, staticmethod | classmethod) else ("self",)
             if not _takes(function, *instance, *parameters):
@@ -230,7 +275,7 @@ def _problems_of_methods(client: type, operations: tuple[str, ...]) -> Iterator[
 
 
 def _takes(function: Any, *arguments: str) -> bool:
-    """Return whether something can be called with as many arguments."""
+    """Return whether a function accepts this number of positional arguments."""
     try:
         inspect.signature(function).bind(*arguments)
     except TypeError:
@@ -246,6 +291,7 @@ def load_store(path: Path | str) -> Store:
     Raises:
         StoreError: the file cannot be run, or has no store, or several.
     """
+    # This completes the messages "FILE has no ..." and "FILE is not a ...".
     noun = "store: write one, as STORE = Store(members=..., client=...)"
     try:
         store = load(str(path), noun, lambda value: isinstance(value, Store), afresh=True)

@@ -1,4 +1,28 @@
-"""One run of a sweep: the workload with its faults, the recovery, and the check."""
+"""Makes one run of a sweep: the workload with its faults, the recovery, and the check.
+
+A *sweep* tests the user's services in a *world*, a deterministic simulation of hosts and their
+network. The user's `Test` has a *workload*, which uses the services from the host `CLIENT`, and a
+*check*, which asserts what must hold afterwards. The sweep first runs them without faults, and
+records each *point* at which a fault can matter, such as a send or a write to disk. It then repeats
+the run for each `Aim`: one fault at one point. A run may have a second aim, whose point lies in the
+recovery from the first. A fault *strikes* when its point comes.
+
+`Run` makes one of these runs, in three steps:
+
+1. It calls the workload. A fault may make the workload raise an exception or wait forever. That is
+   not a failure: the workload has *given up*, and the check is left out with a warning. A failed
+   assertion is always a failure.
+2. It waits until all faults have struck and ended, and the hosts have recovered.
+3. It calls the check.
+
+The run without faults also observes whom the workload and the hosts contact. If the workload
+reaches no service, because of a wrong address for example, every check would pass without testing
+anything.
+
+Three durations of the `Test` are used here, all in virtual seconds: ``stall`` is the length of a
+pause or of a network fault, ``settle`` the quiet time before the check, and ``timeout`` the limit
+for the workload and for the check.
+"""
 
 from __future__ import annotations
 
@@ -40,13 +64,16 @@ if TYPE_CHECKING:
     from kactors.testing.sweeps.report import Failure
     from kactors.testing.sweeps.swept_test import Test
 
-#: The least virtual time in which work that comes after `Test.settle` is looked for.
+#: Services may do work long after the workload, on a timer. A sweep looks for the points of such
+#: work for at least these virtual seconds.
 LATE_WORK_S: Final = 60.0
-_LOOK_S: Final = 0.5
+#: The virtual seconds between two looks at whether the hosts have recovered.
+_POLL_S: Final = 0.5
+#: A program that fails at its start this often, and for longer than a stall, will never run again.
 _FAILED_STARTS_MAX: Final = 10
-"""A program that fails at its start so often, and for longer than a stall, will never run again."""
+#: Without faults, failures within these seconds of each other also count as failed starts, because
+#: some programs, such as Celery, run for a while before they give up.
 _CRASH_LOOP_S: Final = 10.0
-"""Without faults, failures this close together count as such: Celery takes a second to give up."""
 _IDLE: Final = (
     "the workload has not tried to reach any service, so the faults struck only what the hosts do "
     "by themselves: check its addresses, and the errors that it catches"
@@ -54,7 +81,7 @@ _IDLE: Final = (
 
 
 class Times(NamedTuple):
-    """The virtual times at which the parts of a run have begun and ended."""
+    """The virtual times at which the parts of a run have begun and ended; 0 if not reached."""
 
     workload_end_ns: int = 0
     check_begin_ns: int = 0
@@ -67,14 +94,17 @@ class Outcome:
 
     Attributes:
         failures: one for each cause; the first has ended the run.
-        is_checked: whether it has got as far as its check, if there is one.
-        events: those before the check, if they were asked for.
-        gave_up: the error with which the workload has ended, or a skip; nothing was checked.
+        gave_up: the reason for which the workload has given up or the test has skipped itself.
         missed: whether the point of a fault never came.
-        check_events: those of the check, under the same condition.
-        unreached: the targets of a workload without faults, if it has reached none of them.
-        outputs: in that case the last lines of each program, which may say why.
-        refusals, unused_servers: those of the `Contacts` in a run without faults.
+        warnings: the parts that the run has not tested.
+        events: the events before the check.
+        is_checked: whether the run has got as far as its check, or the test has none.
+        unreached: the targets that the workload has tried, if it has reached none of them. Only a
+            run without faults has this field and the next three.
+        outputs: if there are unreached targets, the last lines of each program, which may say why.
+        refusals: the ports of hosts that have refused all connections of a caller.
+        unused_servers: the hosts that listen, but that nobody has contacted.
+        check_events: the events from the beginning of the check on.
     """
 
     failures: tuple[Failure, ...] = ()
@@ -92,9 +122,11 @@ class Outcome:
 
 
 class Run:
-    """A run of a test with some faults, in a world that it ends.
+    """A run of a test with some faults.
 
     Args:
+        aims: the faults with their points; empty for the run without faults.
+        world: a world in which the test's setup has started the services. The run closes it.
         delay: the virtual seconds by which the check is put off, to see the work that comes later.
 
     Attributes:
@@ -106,13 +138,19 @@ class Run:
         self._test, self._aims, self._world, self._delay = test, aims, world, delay
         self._timeline = Timeline(world)
         self._injector: Injector | None = None
-        self._struck: list[Aim] = []
         self._programs = programs_of(world)
+        # The aims whose point has come, and the time of the latest one.
+        self._struck: list[Aim] = []
         self._struck_at = 0.0
+        # The times of each program's consecutive failed starts. `Lives` is a program across its
+        # restarts.
         self._failed_starts: dict[Lives, list[float]] = {}
-        self._errors: dict[str, BaseException | None] = {}
+        # Has the keys "workload" and "check" once these were called; None means no error.
+        self._error_by_part: dict[str, BaseException | None] = {}
         self._gave_up: Notice | None = None
-        self._checked_from: int | None = None
+        # The number of events before the check; None until the run gets there.
+        self._events_before_check: int | None = None
+        # The fields of `Times`, in their order, as far as the run has got.
         self._times: list[int] = []
         self._observers = None if aims else (Attempts(world), Contacts(world))
 
@@ -121,7 +159,8 @@ class Run:
 
         Raises:
             KactorsError: the world cannot have these faults.
-            NeedsProcess: the sweep has to begin again.
+            NeedsProcess: a program has turned out to need a real process, so the sweep has to begin
+                again with one.
         """
         self._inject()
         self.errors, untested = run_to_end(self._world, self._run)
@@ -131,25 +170,29 @@ class Run:
             if is_skip(error):
                 self._gave_up = _giving_up(error)
                 break
-            part = next((part for part, raised in self._errors.items() if raised is error), "test")
-            failures.append(self._with_cause(failure_of(part, error, events, self._world)))
-        for host, reason in self._world.given_up:  # nobody sees the log of a fork
+            failure = failure_of(self._part_that_raised(error), error, events, self._world)
+            failures.append(self._with_cause(failure))
+        # The world only logs this, and nobody sees the log of a run in a forked process.
+        for host, reason in self._world.given_up:
             text = f"{host} went down, because its supervisor has given up:\n    {reason}"
             untested += (Notice("supervisor-gave-up", text, host=host),)
         missed = len(self._struck) < len(self._aims)
-        before = events[: self._checked_from]
-        is_checked = not self._gave_up and (self._test.check is None or "check" in self._errors)
+        before = events[: self._events_before_check]
+        is_checked = not self._gave_up and (
+            self._test.check is None or "check" in self._error_by_part
+        )
         unreached: tuple[str, ...] = ()
         refusals: tuple[Refusal, ...] = ()
         unused_servers: tuple[str, ...] = ()
         if self._observers is not None:
             attempts, contacts = self._observers
             unreached, refusals = attempts.unreached(), contacts.refusals
-            # With the world, a workload can start programs on other hosts instead of calling them.
+            # A workload that takes the world can start programs on other hosts instead of calling
+            # them, so it need not contact anybody.
             if "world" not in signature(self._test.workload).parameters:
                 if attempts.is_idle:
                     untested += (Notice("workload-idle", _IDLE),)
-                elif not unreached:  # or there is a message for all servers already
+                elif not unreached:  # otherwise one message covers all servers
                     unused_servers = contacts.unused_servers
         return Outcome(
             failures=tuple(failures),
@@ -166,20 +209,32 @@ class Run:
             times=Times(*self._times),
         )
 
+    def _part_that_raised(self, error: BaseException) -> str:
+        """Return "workload" or "check", or "test" for an error from elsewhere in the world."""
+        for part, raised in self._error_by_part.items():
+            if raised is error:
+                return part
+        return "test"
+
     def _with_cause(self, failure: Failure) -> Failure:
-        """Add the last fault to a failure's finding; the run without that fault has passed."""
+        """Name the last fault as the cause of a failure, since the run without it has passed.
+
+        The fields of the finding make up its id, by which failures are grouped and accepted.
+        """
         fields = dict(failure.finding.fields)
         if self._struck:
             aim = self._struck[-1]
-            fields |= aim.cause_at(next(filter(aim.is_at, failure.events)))
+            point = next(event for event in failure.events if aim.is_at(event))
+            fields |= aim.cause_at(point)
         if len(self._struck) > 1:  # any of many first faults may lead to the same recovery
             fields["phase"] = "recovery"
-        if self._test.number > 1:
+        if self._test.number > 1:  # one pytest test can make several sweeps
             fields["sweep"] = f"sweep-{self._test.number}"
         text = report_of(failure, self._struck, self._test.stall).headline
         return attrs.evolve(failure, finding=Notice(failure.finding.code, text, **fields))
 
     def _inject(self) -> None:
+        """Give the faults to the world, where each waits for its point."""
         if not self._aims:
             return
         Points.of(self._world).listeners.append(self._note_strike)
@@ -187,15 +242,18 @@ class Run:
             faults = (fault for aim in self._aims for fault in aim.faults(self._test.stall))
             self._injector = self._world.inject(FaultPlan(tuple(faults)))
         except BaseException as error:
+            # `run_to_end`, which closes the world otherwise, will not be called.
             self._world.__exit__(type(error), error)
             raise
 
     def _run(self) -> None:
+        """Call the workload, wait for the recovery, and call the check; raise their failures."""
         test = self._test
         for program in self._programs:
             program.on_exit.append(partial(self._count_failed_start, program))
-        workload = self._call("workload", test.workload, test.stall * len(self._aims))
-        if not workload.is_done and self._aims and self._waits_for_the_dead():
+        # Each fault may hold the workload up for one stall, which does not count for its timeout.
+        workload = self._call("workload", test.workload, extension=test.stall * len(self._aims))
+        if not workload.is_done and self._aims and self._waits_on_dead_connection():
             reason = "no timeout: it seems to wait on a connection whose other side is gone"
             self._gave_up = Notice("workload-gave-up", reason, exception="none")
         elif workload.error and self._aims and not _is_failure(workload.error):
@@ -205,46 +263,56 @@ class Run:
         self._note_time()
         self._settle()
         self._note_time()
-        self._checked_from = len(self._timeline.events)
+        self._events_before_check = len(self._timeline.events)
         for observer in self._observers or ():
             observer.stop()
         if self._injector is not None:
             self._injector.heal()
         if test.check is not None and not self._gave_up:
-            result = dict.fromkeys(wanted_parameters(test.check), workload.result)
-            check = self._call("check", partial(test.check, **result))
+            # The check may have a parameter of any name for the workload's result.
+            arguments = dict.fromkeys(wanted_parameters(test.check), workload.result)
+            check = self._call("check", partial(test.check, **arguments))
             check.require_success()
             if _is_false(check.result):
                 raise AssertionError(f"the check has returned {check.result!r}")
         self._note_time()
+        # Writes by code in C are not points, so no kill has come between them. Warn about those.
         for aim in self._struck:
-            if aim.fault == "kill" and (host := self._world.hosts[aim.victim]).programs:
+            host = self._world.hosts[aim.victim]
+            if aim.fault == "kill" and host.programs:
                 host.files.report_writes_without_points()
 
     def _note_time(self) -> None:
         self._times.append(self._world.simulation.kernel.now_ns)
 
     def _call(self, part: str, function: Callable[..., Any], extension: float = 0.0) -> Call:
+        """Run the workload or the check, until it ends or its timeout and extension are over."""
         self._timeline.remark(CLIENT, f"begins the {part}")
         call = Call(self._world, part, function).wait(self._test.timeout, extension)
         if call.is_done:
             ending = " with an error" if call.error else ""
             self._timeline.remark(CLIENT, f"ends the {part}{ending}")
-        self._errors[part] = call.error
+        self._error_by_part[part] = call.error
         return call
 
     def _note_strike(self, _: Operation) -> None:
+        """Note the faults that strike now; called at each point, which is the latest event."""
         for aim in self._aims:
-            if self._checked_from is None and aim.is_at(self._timeline.events[-1]):
+            if self._events_before_check is None and aim.is_at(self._timeline.events[-1]):
                 self._struck.append(aim)
                 self._struck_at = self._world.time
-                if isinstance(disk := self._world.hosts[aim.victim].machine.disk, SimDisk):
+                disk = self._world.hosts[aim.victim].machine.disk
+                if isinstance(disk, SimDisk):
+                    # A "bounce" is a power failure that loses all unsynced data. Its variant
+                    # "bounce-partly" keeps a random part.
                     disk.faults.loses_all_unsynced = aim.fault == "bounce"
                 # Otherwise each power failure would draw the same losses of unsynced data.
                 self._world.reseed(derive_seed(self._test.seed, *map(str, self._struck)))
+                # Messages still name the seed of the test, with which the run can be repeated.
                 self._world.simulation.kernel.shown_seed = self._test.seed
 
     def _count_failed_start(self, program: Lives) -> None:
+        """End the run if a program is in a crash loop; called whenever the program exits."""
         times = self._failed_starts.setdefault(program, [])
         is_soon = not times or self._world.time - times[-1] < _CRASH_LOOP_S
         is_at_start = program.ended_at_start or (is_soon and not self._aims)
@@ -269,36 +337,45 @@ class Run:
             endpoint.resending for host in self._world.hosts for endpoint in stack(host).endpoints
         ) or any(map(_awaits_restart, self._programs))
 
-    def _waits_for_the_dead(self) -> bool:
-        """Return whether the client has a dead connection, and neither polls nor retries."""
+    def _waits_on_dead_connection(self) -> bool:
+        """Return whether the client waits on a dead connection, and neither polls nor retries."""
         endpoints = self._world.network.tcp.stack(CLIENT).endpoints
         events = self._timeline.events
-        last_ns = max(own.at_ns for own in events if own.host == CLIENT and own.kind != "delivery")
-        is_silent = self._world.time - last_ns / NANOSECONDS > self._test.stall
-        return is_silent and any(not (end.peer.sending or end.closed) for end in endpoints)
+        # A delivery is something that happens to the client, not something that it does.
+        last_action_ns = max(
+            event.at_ns for event in events if event.host == CLIENT and event.kind != "delivery"
+        )
+        is_silent = self._world.time - last_action_ns / NANOSECONDS > self._test.stall
+        return is_silent and any(not end.closed and not end.peer.sending for end in endpoints)
 
     def _settle(self) -> None:
-        """Run until all faults have come, and the hosts were left in peace for `Test.settle`."""
+        """Run until all faults have struck and ended, and it has been quiet for `Test.settle`."""
         world, test = self._world, self._test
-        calm_since = faults_end = world.time + self._delay
+        # The latest time at which a fault was seen, and at which a fault or a recovery was seen.
+        faults_end = calm_since = world.time + self._delay
         while (
-            world.time < calm_since + test.settle or self._has_faults() or self._awaits(faults_end)
+            world.time < calm_since + test.settle
+            or self._has_faults()
+            or self._awaits_fault(faults_end)
         ):
-            world.run_for(_LOOK_S)
-            # A reset is over before any look.
-            faults_end = world.time if self._has_faults() else max(faults_end, self._struck_at)
+            world.run_for(_POLL_S)
+            # A fault without a duration, such as a TCP reset, is over before any poll sees it.
+            faults_end = max(faults_end, self._struck_at)
+            if self._has_faults():
+                faults_end = world.time
             if self._struck and self._is_recovering():
+                # A recovery that never ends must not put off the check forever.
                 calm_since = min(world.time, faults_end + test.timeout)
             calm_since = max(calm_since, faults_end)
 
-    def _awaits(self, since: float) -> bool:
+    def _awaits_fault(self, since: float) -> bool:
         """Return whether a fault has yet to strike, and its point may still come in late work."""
         latest = since + max(LATE_WORK_S, self._test.timeout) + self._test.settle
         return len(self._struck) < len(self._aims) and self._world.time < latest
 
 
 def _giving_up(error: BaseException) -> Notice:
-    """Return the warning about an error that has prevented the check; its text is the origin."""
+    """Return the warning about an error that has prevented the check; it says where it arose."""
     return Notice("workload-gave-up", origin_of(error), **exception_fields(error))
 
 
@@ -316,10 +393,14 @@ def _is_false(result: Any) -> bool:
 
 def _awaits_restart(program: Lives) -> bool:
     """Return whether a program is down after an unexpected failure, and will start again."""
-    end = program.unnoticed
-    return program.restarts and not program.may_fail and end is not None and bool(end.status)
+    last_exit = program.unnoticed  # None if the test has caused the exit, or has looked at it
+    has_failed = last_exit is not None and bool(last_exit.status)
+    return has_failed and program.restarts and not program.may_fail
 
 
 def _end_run(program: Lives) -> None:
-    """Raise an error from the kernel, to which the end of the world adds the program's output."""
+    """End the run with an error, to which the world adds the program's output when it closes.
+
+    The *kernel*, the simulation's event loop, calls this, so that no program can catch the error.
+    """
     raise ProgramError(f"{program.name} on {program.host.name} fails at each start")

@@ -1,29 +1,38 @@
-"""The interfaces of a Raft implementation under test: factory, member and disk.
+"""The interfaces through which kactors tests an implementation of Raft.
+
+The *harness* (`kactors.testing.raft`) simulates a cluster of the implementation, injects faults,
+and checks Raft's invariants after every step. To be tested, an implementation provides three
+things, usually through a small subclass of `Adapter`:
+
+* an `Implementation`, which creates disks and starts members;
+* a `Storage`, the disk of one member, which is all that survives a crash;
+* a `Member`, one running Raft node. Members are identified by integers.
+
+The other protocols here are optional extensions of these. An implementation lists its optional
+features as `Capability` values, and the harness uses no others. It may also list `Trait` values,
+which are promises beyond Raft's safety that are then checked, too; see `DeclaringImplementation`.
 
 Theory of operation
 ===================
 
-The harness owns time, the network, the disks and the state machines; a member is driven
-by calls and does nothing by itself. After each call the harness takes every `Output` that
-the member has, and does for each, in this order:
+The harness owns time, the network, the disks and the state machines. A member does no I/O and
+nothing by itself: it only reacts to calls, as in etcd/raft. After each call the harness takes every
+`Output` that the member has (etcd's ``Ready``), and does the following for each:
 
-0. send ``messages_now``;
-1. write ``records`` to the member's `Storage`, one after the other; if ``sync``, that takes
-   time, and a crash keeps only the first few of them (what was not synced may be lost, too);
-   then call ``persisted(number)``;
-2. send ``messages``;
-3. restore ``snapshot`` if there is one, apply ``committed``, answer ``reads``, call
+0. Send ``messages_now``.
+1. Write ``records`` to the member's `Storage`, one after the other, and then call
+   ``persisted(number)``. With ``sync``, this takes time, and a crash meanwhile keeps only the first
+   few records. A crash may also lose earlier records that were not synced.
+2. Send ``messages``.
+3. Restore ``snapshot`` if there is one, apply ``committed``, answer ``reads``, call
    ``applied(index)``, and pass ``answers`` on to the clients.
 
-A member may have several outputs under way; each step is done in the order of the outputs.
-After a crash the harness calls `Implementation.start` with the same storage. Nothing but the
-storage survives.
+A member may have several outputs under way; each step is done in the order of the outputs. With
+``Trait.APPLIES_EARLY``, step 3 may come before step 1. After a crash the harness calls
+`Implementation.start` with the same storage.
 
-Messages may be any values; they are not changed once they are sent. What is not offered
-(`Capability`) is not used.
-
-An implementation that declares `kactors.testing.raft.adapters.traits.Trait` is held to more; see
-`DeclaringImplementation`. With ``Trait.APPLIES_EARLY``, step 3 may come before step 1.
+Messages and records may be any values, because the harness only passes them on. A message must not
+be changed once it is sent.
 """
 
 from abc import ABC, abstractmethod
@@ -51,15 +60,15 @@ class Rng(Protocol):
 class Capability(StrEnum):
     """The capabilities of an implementation beyond elections and replication."""
 
-    #: `Member.read`.
+    #: Linearizable reads, with `FullMember.read`.
     READS = "reads"
-    #: `Member.compact`, and snapshots from leaders.
+    #: Log compaction with `FullMember.compact`, and snapshots from leaders.
     SNAPSHOTS = "snapshots"
-    #: `Member.change`.
+    #: Membership changes, with `FullMember.change`.
     MEMBERSHIP = "membership"
-    #: `Member.transfer`.
+    #: Leadership transfer, with `FullMember.transfer`.
     TRANSFER = "transfer"
-    #: A member that lost its disk may come back with an empty one, and promises nothing.
+    #: A member that lost its disk may come back with an empty one, without its votes and entries.
     REJOIN = "rejoin"
     #: Pre-vote and check-quorum: a member without a quorum disturbs no other.
     UNDISTURBED = "undisturbed"
@@ -77,15 +86,21 @@ class Output(NamedTuple):
     """The output of a member; the module describes the order of its parts.
 
     Attributes:
+        number: identifies the output in `Member.persisted`; it grows with each output.
         records: the records to write; each is written atomically by `Storage.write`.
-        sync: whether ``messages``, ``snapshot`` and ``committed`` wait until it is durable.
-        messages_now, messages: ``(member, message)``.
-        snapshot: ``(index, data)``: the new state of the state machine.
-        reads: ``(context, index)``: reads that may be answered once ``index`` is applied.
+        sync: whether the records must be durable before ``messages`` are sent, and before
+            ``snapshot`` and ``committed`` are applied.
+        messages_now: pairs of a receiver and a message that need not wait for the disk.
+        messages: such pairs that are sent after the records were written.
+        snapshot: ``(index, data)``: a state that replaces that of the state machine.
+        committed: the entries to apply to the state machine, in order.
+        reads: ``(context, index)``: reads that may be answered once ``index`` is applied. The
+            context is the value that identified the read in `FullMember.read`.
         reads_dropped: the contexts of reads that will not be answered; for ``Trait.READ_INDEX``.
-        answers: ``(command, result)``: what the client of a command is told. True confirms it,
-            `CommandRefused` promises that it is never committed, and False leaves that open. For a
-            read, ``(context, result)``, with the index or the last command that it has seen.
+        answers: the member's own answers to clients, if it gives any. For a write, an answer is
+            ``(command, result)``: True confirms the command, `CommandRefused` promises that it is
+            never committed, and False leaves that open. For a read, it is ``(context, result)``,
+            where the result is the index or the last command that the read has seen.
     """
 
     number: int
@@ -102,11 +117,15 @@ class Output(NamedTuple):
 
 @attrs.frozen
 class Change:
-    """A membership change; an empty one leaves a joint configuration.
+    """A membership change, like etcd's ``ConfChangeV2``.
+
+    In a joint configuration, decisions need a majority of both the old and the new voters. A change
+    without any members ends such a configuration.
 
     Attributes:
         voters: the members that become voters.
         learners: the members that become learners, whatever their role was.
+        removed: the members that leave the cluster.
         style: 0 for a simple change where possible, 1 for a joint configuration that is left
             automatically, 2 for one that must be left explicitly.
     """
@@ -118,12 +137,14 @@ class Change:
 
 
 class Members(NamedTuple):
-    """A configuration; each group is sorted.
+    """The membership of a cluster, like etcd's ``ConfState``; each tuple is sorted.
 
     Attributes:
+        voters: the voters; in a joint configuration, the new ones.
+        learners: the members that receive the log, but do not vote.
         outgoing: the old voters of a joint configuration.
-        demoted: the old voters that become learners when it is left.
-        auto_leave: whether the leader leaves it by itself.
+        demoted: the old voters that become learners when the joint configuration ends.
+        auto_leave: whether the leader ends the joint configuration by itself.
     """
 
     voters: tuple[int, ...]
@@ -135,6 +156,9 @@ class Members(NamedTuple):
 
 class Storage(DurableState, Protocol):
     """The contents of a disk, as found after a restart.
+
+    From `DurableState` it has the saved term, vote and log, which the harness reads to check that a
+    member has persisted what its messages claim.
 
     Two further methods are optional. ``snapshot_metadata()`` returns the term and the `Members` of
     the latest snapshot, which are then compared with the log. ``corrupt()`` damages a part that the
@@ -154,9 +178,14 @@ class Seat:
     """The arguments that a member is started with.
 
     Attributes:
+        member: the id of the member.
+        storage: its disk, from `Implementation.bootstrap` or `Implementation.empty`.
+        knobs: the settings of the run, such as the timeouts in ticks.
         boot: counts the starts of this member, from 1.
         chance: ``chance(term, attempt)`` returns the random number generator for one election
-            timeout. Use it instead of your own generator, because schedules then shrink better.
+            timeout. Use it instead of your own generator: each timeout is then independent of
+            earlier draws, so a failure more often survives when the harness removes faults to
+            simplify it.
         applied_index: the last log index that the state machine contains.
         joining: whether the member joins an existing cluster, so that its storage may be empty.
         observe: called with each trace event, by implementations that write traces.
@@ -175,15 +204,19 @@ class Seat:
     joining: bool = False
     observe: Callable[[Any], None] | None = None
     power: Callable[[Sequence[tuple[int, Any]]], None] | None = None
+    # `int()` returns 0, so by default both clocks stand still.
     monotonic_ns: Callable[[], int] = int
     wall_ns: Callable[[], int] = int
 
 
 class Member(LogView, Protocol):
-    """A running member. Any exception is reported as a bug."""
+    """A running member. Any exception is reported as a bug.
+
+    From `LogView` it has ``entry(index)``, with which the harness reads its log.
+    """
 
     def tick(self) -> None:
-        """Process one tick."""
+        """Advance the member's timers by one tick, which stands for ``Knobs.tick_ms``."""
 
     def receive(self, sender: int, message: Any) -> None:
         """Process a message, which may be delayed, repeated, or from before a restart."""
@@ -204,7 +237,7 @@ class Member(LogView, Protocol):
         """Record that the state machine has applied all entries up to ``index``."""
 
     def view(self) -> MemberView:
-        """Return the member's present state; called after every step."""
+        """Return the member's role, term and indexes, for the checks after every step."""
 
 
 class FullMember(Member, Protocol):
@@ -227,13 +260,13 @@ class FullMember(Member, Protocol):
 
 
 class HintedMember(Member, Protocol):
-    """A member that takes the hints of a driver, as in etcd/raft; see ``Trait.HINTS``."""
+    """A member with the further calls that etcd/raft offers to its caller; see ``Trait.HINTS``."""
 
     def campaign(self) -> None:
         """Campaign now, as after an election timeout."""
 
     def forget_leader(self) -> None:
-        """Stop protecting the leader, unless leases depend on that."""
+        """Forget the leader, and so grant votes again at once, unless leases depend on that."""
 
     def report_unreachable(self, member: int) -> None:
         """Record that messages to ``member`` are probably lost."""
@@ -254,7 +287,7 @@ class Implementation(Protocol):
         """The capabilities of the implementation."""
 
     def bootstrap(self, member: int, voters: tuple[int, ...]) -> Storage:
-        """Return the disk of an initial member."""
+        """Return the disk of one of the ``voters`` with which the cluster begins."""
 
     def empty(self, member: int) -> Storage:
         """Return the disk of a new or wiped member."""
@@ -263,13 +296,17 @@ class Implementation(Protocol):
         """Start a member with its disk."""
 
     def promises(self, sender: int, to: int, message: Any) -> tuple[Promise, ...]:
-        """Return what ``message`` implies about its sender's disk; empty if unknown."""
+        """Return what must be on the sender's disk before ``message`` is sent; empty if unknown.
+
+        For example, a granted vote promises that the term and the vote are durable.
+        """
 
     def describe(self, message: Any) -> str:
-        """Return ``message`` in one line."""
+        """Return ``message`` as one line of text, for reports."""
 
 
-#: An adapter, a plain class, or a module that starts members with their own I/O.
+#: The forms in which users can pass their Raft: an `Implementation`; the plain class of a node, for
+#: which the harness derives an adapter; or a module that starts members with their own I/O.
 Testable: TypeAlias = Implementation | type[Any] | ModuleType
 
 
@@ -278,17 +315,17 @@ class DeclaringImplementation(Implementation, Protocol):
 
     @property
     def traits(self) -> frozenset[Trait]:
-        """What it promises beyond the safety of Raft."""
+        """The promises that it makes beyond the safety of Raft."""
 
     def meaning(self, message: Any) -> Meaning:
-        """Return the meaning of one of its messages."""
+        """Translate one of its messages into Raft's terms, such as a request for a vote."""
 
     def change_in(self, payload: Any) -> Change | None:
         """Return the change in an entry's payload, or None; for ``Trait.CHANGES_AT_COMMIT``."""
 
 
 class Adapter(ABC):
-    """Base of implementations; subclasses define `new_disk` and `start`.
+    """A base class for an `Implementation`; subclasses define `new_disk` and `start`.
 
     Attributes:
         name: the name of the implementation in failures.
@@ -326,5 +363,5 @@ class Adapter(ABC):
         return ()
 
     def describe(self, message: Any) -> str:
-        """Return a message by its ``__str__`` or ``__repr__``, or else by its fields."""
+        """Describe a message with its ``__str__`` or ``__repr__``, or else with its fields."""
         return describe_message(message)
