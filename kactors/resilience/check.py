@@ -41,7 +41,7 @@ from kactors.resilience.terms import Severity, event_name
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origins
 from kactors.scenario.script.helm import HelmFailed
-from kactors.search.user_code import users_line
+from kactors.search.error_locations import users_line
 
 #: Leaders renew their Leases half as often, which is most of the work of an idle cluster.
 _KNOBS: Final = {"election.retry_period": 4.0}

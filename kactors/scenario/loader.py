@@ -37,8 +37,9 @@ from kactors.scenario.script.steps import Step
 from kactors.scenario.shipped import find_scenario
 from kactors.scenario.targets import Targets
 from kactors.scenario.zones import for_each_host, zones_of
+from kactors.search.error_locations import users_line
 from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
-from kactors.search.user_code import Reference, users_line
+from kactors.search.user_code import Reference
 from kactors.wire.documents import MalformedDocument, decoded
 
 _UNEXPECTED = re.compile(r"\b(\w+)\.__init__\(\) got an unexpected keyword argument '(\w+)'")

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from kactors.errors import KactorsError
-from kactors.search.user_code import located
+from kactors.search.error_locations import located
 
 #: An exception that is raised while an object is finalised is lost: it is raised again after this.
 _AGAIN_S: Final = 0.2

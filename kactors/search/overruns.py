@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Final
 
 from kactors.evidence.notice import Notice
 from kactors.search.display import Display
+from kactors.search.error_locations import users_line
 from kactors.search.limits import Limits, TimeUp
 from kactors.search.runner import Runner
-from kactors.search.user_code import users_line
 
 if TYPE_CHECKING:
     from kactors.forks.stack_probe import StackProbe

@@ -11,6 +11,7 @@ from typing import Any, Self
 
 import attrs
 
+from kactors.search.error_locations import with_callers
 from kactors.search.plain_values import as_plain, from_plain_value
 from kactors.search.replay_file import SavedFailure, SubjectSource, relative_to_here
 from kactors.search.subject import Subject
@@ -21,7 +22,6 @@ from kactors.search.user_code import (
     import_from,
     load_module,
     subclass_of,
-    with_callers,
 )
 
 

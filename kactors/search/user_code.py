@@ -1,31 +1,32 @@
-"""Loads the code of users, and locates errors in it."""
+"""Loads an object from the user's Python code, which a command line or a saved file names.
 
-import linecache
+Commands take the thing to test, such as a store or a Raft class, as a `Reference`:
+``FILE.py:NAME``, ``module:NAME``, or just ``FILE.py`` if the file defines only one object of the
+wanted kind. `load` imports the module and returns the object, with the two steps `load_module` and
+`choose_name`. Whatever goes wrong becomes a `CannotLoad` with a message for the user, and not a
+traceback.
+
+A file is imported much as ``python FILE.py`` would run it, so that it finds the modules beside it.
+Code that runs in a simulated process is not loaded here, because each such process imports its own
+copy. For that code, `importable_name` only finds the name to import.
+"""
+
 import re
 import sys
-import traceback
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from difflib import get_close_matches
 from importlib import import_module
 from importlib.machinery import PathFinder
 from importlib.util import find_spec
 from inspect import isabstract
-from itertools import starmap
 from pathlib import Path
-from types import FrameType, ModuleType
-from typing import Any, Final, NamedTuple
+from types import ModuleType
+from typing import Any, NamedTuple
 
-from kactors.console.plain_text import file_and_line, listed
+from kactors.console.plain_text import listed
 from kactors.errors import KactorsError
-from kactors.interpreter.source_files import is_foreign_file, is_standard
-
-#: In the default text of an object; it differs from run to run.
-ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=[>;,]| [^<>]*[<>])")
-_INTERRUPTING: Final = ("/search/cpu_limit.py", "/search/limits.py", "/sim/watchdog.py")
-
-#: A file of source code, and the number of a line in it.
-Line = tuple[str, int]
+from kactors.search.error_locations import with_callers
 
 
 class CannotLoad(KactorsError):
@@ -33,8 +34,9 @@ class CannotLoad(KactorsError):
 
 
 def import_from(*directories: Path) -> None:
-    """Let modules be imported from the working directory, as ``python`` does, and from others."""
+    """Put the working directory first on `sys.path`, as ``python -m`` does, and others last."""
     here = str(Path.cwd())
+    # An empty entry also means the working directory.
     if "" not in sys.path and here not in sys.path:
         sys.path.insert(0, here)
     absolute = (str(directory.absolute()) for directory in directories)
@@ -45,8 +47,8 @@ class Reference(NamedTuple):
     """The name of a user's code: ``FILE.py``, ``FILE.py:NAME`` or ``module:NAME``.
 
     Attributes:
-        place: the file or the module.
-        name: that of the object; empty for the only one of its kind.
+        place: the path of the file, or the dotted name of the module.
+        name: the name of the object in it; empty to take the only object of the wanted kind.
     """
 
     place: str
@@ -66,23 +68,26 @@ class Reference(NamedTuple):
         """True if the place is a file, and not the name of a module."""
         if self.place.endswith(".py") or "/" in self.place:
             return True
+        # A bare word may be a script without a suffix. With a name, it is always a module.
         return not self.name and Path(self.place).is_file()
 
     @property
     def file(self) -> Path | None:
         """The file with the code, which is found without running any; None if there is none."""
-        with suppress(OSError, ValueError):  # the text may be anything, such as a long token
+        with suppress(OSError, ValueError):  # the text may be anything, even too long for a path
             path = Path(self.place) if self.is_file else _file_of_module(self.place)
             if path is not None and path.is_file():
                 return path
         return None
 
     def moved(self, new_path: Callable[[str], str]) -> str:
-        """Return the text with a function applied to the path, if the place is a file."""
+        """Return the reference as text, with its path changed by a function if it names a file."""
         return str(self._replace(place=new_path(self.place)) if self.is_file else self)
 
 
 def _file_of_module(name: str) -> Path | None:
+    """Return the file of a module; None if there is none."""
+    # `find_spec` with a dotted name would import the parent packages, and so run the user's code.
     package, *parts = name.split(".")
     spec = PathFinder.find_spec(package, [str(Path.cwd()), *sys.path]) or find_spec(package)
     for part in parts:
@@ -95,8 +100,10 @@ def load(text: str, noun: str, fits: Callable[[Any], bool], *, afresh: bool = Fa
     """Return the object that a `Reference` names.
 
     Args:
-        noun: what is wanted, for messages.
-        fits: recognizes the object if the text has no name; the caller checks a named one.
+        text: the reference, as the user has written it.
+        noun: the kind of object that is wanted, for the message "FILE has no ...".
+        fits: returns whether a value is of that kind. It is used only if the text has no name, so
+            the caller has to check the type of a named object.
         afresh: whether to run a file again, so that nothing remains of its earlier use.
 
     Raises:
@@ -119,6 +126,7 @@ def load_module(reference: Reference, *, afresh: bool = False) -> ModuleType:
         return import_module(place)
     except (Exception, SystemExit) as problem:  # whatever a user's module raises
         missing = problem.name if isinstance(problem, ModuleNotFoundError) else None
+        # Tell a missing module or parent package from an import that fails within the module.
         if missing and f"{place}.".startswith(f"{missing}."):
             raise CannotLoad(
                 f"there is no module {missing!r} in this directory or among the installed packages"
@@ -130,32 +138,41 @@ def load_module(reference: Reference, *, afresh: bool = False) -> ModuleType:
 
 
 def _import_file(path: Path, *, afresh: bool) -> ModuleType:
-    """Import a script under the name of its file, by which other processes find its classes."""
+    """Import a script, if possible under the name of its file.
+
+    Pickle refers to classes by the name of their module. With that name, worker processes can
+    import the script, too.
+    """
     import_from(path.parent)
     name = path.stem
+    # Use a private name if the usual one is invalid, or would replace another module.
     if afresh or not name.isidentifier() or _hides_library(path):
         name = "kactors_file_" + re.sub(r"\W", "_", name)
-    known = getattr(sys.modules.get(name), "__file__", None)
-    if known and Path(known).resolve() == path and not afresh:
+    loaded_file = getattr(sys.modules.get(name), "__file__", None)
+    if loaded_file and Path(loaded_file).resolve() == path and not afresh:
         return sys.modules[name]
-    from kactors.runtime.user_modules import run_as_module  # --help must not load the runtime
+    # Imported late, so that --help does not have to load the runtime.
+    from kactors.runtime.user_modules import run_as_module
 
     return run_as_module(name, path, path.read_bytes())
 
 
 def _hides_library(path: Path) -> bool:
-    """Return whether a script is called like a library, such as queue.py or redis.py."""
+    """Return whether a script has the name of a library, such as queue.py or redis.py."""
+    # These are the folders site-packages and dist-packages.
     installed = [folder for folder in sys.path if folder.endswith("-packages")]
     return path.stem in sys.stdlib_module_names or bool(PathFinder.find_spec(path.stem, installed))
 
 
 def importable_name(reference: Reference) -> str:
-    """Return the name by which simulated programs import a module, each for itself.
+    """Return the name by which simulated processes can import a module, without importing it.
 
     Raises:
         CannotLoad: the file is missing, or its name leads to another module.
     """
-    if not reference.is_file or (file := reference.file) is None or file.suffix != ".py":
+    file = reference.file if reference.is_file else None
+    if file is None or file.suffix != ".py":
+        # There is no such Python file, so the text can only be the name of a module.
         if "/" in reference.place:
             raise CannotLoad(f"there is no file {reference.place!r} with Python code")
         return reference.place.removesuffix(".py")
@@ -177,6 +194,8 @@ def choose_name(
         raise CannotLoad(f"the module {place!r} has no {name!r}{remedy}")
     if name:
         return name
+    # The candidates are keyed by identity, so that an object with two names counts once. Imported
+    # and abstract classes are left out: they are base classes, not the user's own work.
     names: dict[int, str] = {}
     for variable, value in vars(module).items():
         is_imported = isinstance(value, type) and value.__module__ != module.__name__
@@ -187,66 +206,10 @@ def choose_name(
     if len(names) > 1:
         choices = listed(list(names.values()))
         raise CannotLoad(f"{place} defines {choices}: choose one with {place}:NAME")
-    return names.popitem()[1]
+    (only_name,) = names.values()
+    return only_name
 
 
 def subclass_of(base: type) -> Callable[[Any], bool]:
     """Return a function that recognizes the subclasses of a class, for `load`."""
     return lambda value: isinstance(value, type) and issubclass(value, base)
-
-
-def lines_of(frames: Iterable[FrameType]) -> tuple[Line, ...]:
-    """Return the lines at which frames are."""
-    return tuple((frame.f_code.co_filename, frame.f_lineno) for frame in frames)
-
-
-def lines_text(lines: Sequence[Line], *, with_source: bool = False) -> str:
-    """Return the two innermost lines of a call, which are the last; empty if there are none.
-
-    Args:
-        with_source: whether to add the code of the innermost one, on a line of its own.
-    """
-    text = ", from ".join(file_and_line(file, line) for file, line in lines[:-3:-1])
-    source = linecache.getline(*lines[-1]).strip() if lines and with_source else ""
-    return f"{text}:\n    {source}" if source else text
-
-
-def described(problem: BaseException) -> str:
-    """Return the class of an exception, and its `located` message."""
-    return f"{type(problem).__name__}: {located(problem)}"
-
-
-def with_callers(problem: BaseException) -> str:
-    """Return `described`, and below it the other lines of the user that the exception passed."""
-    callers = dict.fromkeys(reversed(_users_lines(problem)[:-1]))  # a recursion repeats them
-    return "\n  called from ".join([described(problem), *starmap(file_and_line, callers)])
-
-
-def located(problem: BaseException) -> str:
-    """Return the message of an exception, without memory addresses, and its `location_of`."""
-    if isinstance(problem, SyntaxError) and is_foreign_file(file := problem.filename or "<"):
-        return f"{problem.msg} (in {file_and_line(file, problem.lineno or 0)})"
-    return f"{ADDRESS.sub('', str(problem))} (in {location_of(problem)})".lstrip()
-
-
-def location_of(problem: BaseException) -> str:
-    """Return the innermost file and line of the user, or else outside the standard library."""
-    other = ""
-    for frame, line in traceback.walk_tb(problem.__traceback__):
-        file = frame.f_code.co_filename
-        # An interrupt of an endless loop has the frames of its handler on top.
-        if not (file.endswith(_INTERRUPTING) or file.startswith("<") or is_standard(file)):
-            other = file_and_line(file, line)
-    return users_line(problem) or other or "unknown"
-
-
-def users_line(problem: BaseException) -> str:
-    """Return the innermost file and line of the user in a traceback; empty if it has none."""
-    return lines_text(_users_lines(problem)[-1:])
-
-
-def _users_lines(problem: BaseException) -> list[Line]:
-    # Only now, because --help must not load the runtime.
-    from kactors.forks.forked_process import users_lines
-
-    return [line for line in users_lines(problem) if not is_standard(line[0])]

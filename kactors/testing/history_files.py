@@ -24,9 +24,10 @@ from kactors.checking.transactions import transactions_of
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
 from kactors.interpreter.garbage import paused_collector
+from kactors.search.error_locations import users_line
 from kactors.search.limits import TimeUp
 from kactors.search.runner import Runner
-from kactors.search.user_code import CannotLoad, load, users_line
+from kactors.search.user_code import CannotLoad, load
 from kactors.testing.evidence import history_limits
 
 #: Delay before other work is interrupted; the search itself stops at the time limit.

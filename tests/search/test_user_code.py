@@ -9,15 +9,8 @@ from pathlib import Path
 import pytest
 
 from kactors.forks.forked_process import Copy
-from kactors.search.user_code import (
-    CannotLoad,
-    Reference,
-    importable_name,
-    load,
-    located,
-    subclass_of,
-    users_line,
-)
+from kactors.search.error_locations import located, users_line
+from kactors.search.user_code import CannotLoad, Reference, importable_name, load, subclass_of
 
 SOURCE = "from collections import OrderedDict\nclass Mine(OrderedDict): ...\nAlias = Mine\n"
 

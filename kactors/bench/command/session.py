@@ -12,7 +12,7 @@ from kactors.console.safe_output import is_baseline, write_baseline
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
 from kactors.runtime.statements import exception_fields
-from kactors.search.user_code import users_line, with_callers
+from kactors.search.error_locations import users_line, with_callers
 
 
 @attrs.define

@@ -27,7 +27,7 @@ from kactors.cli.common.output import OutputPath, prints_text, warn_of_mixed_res
 from kactors.cli.common.protected_inputs import refuse_replaced_inputs
 from kactors.console.safe_output import HeldOutput, is_stdout, is_stream, printable
 from kactors.interpreter.source_files import is_foreign
-from kactors.search.user_code import users_line, with_callers
+from kactors.search.error_locations import users_line, with_callers
 
 # The file descriptors of standard output and standard error.
 _STDOUT: Final = 1

@@ -85,9 +85,10 @@ def check(
       3  unknown: a limit was reached, the check was interrupted, or no read was answered
     """
     from kactors.checking.errors import MalformedHistory
+    from kactors.search.error_locations import users_line, with_callers
     from kactors.search.overruns import killed_if_stuck
     from kactors.search.runner import Runner
-    from kactors.search.user_code import CannotLoad, users_line, with_callers
+    from kactors.search.user_code import CannotLoad
     from kactors.testing.history_files import HistoryCheck
 
     name, given = report.name if report else None, [*filter(is_given, settings)]

@@ -47,7 +47,7 @@ from kactors.scenario.script.release_client import Failure
 from kactors.scenario.why.records import Records
 from kactors.scenario.why.refusals import refusal_text
 from kactors.scenario.why.unready import reason_of
-from kactors.search.user_code import users_line
+from kactors.search.error_locations import users_line
 
 _LOG_LINES: Final = 5
 #: The resources whose objects findings name, although the manifests do not.

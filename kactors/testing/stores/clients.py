@@ -21,7 +21,7 @@ from kactors.faults.injector import Injector
 from kactors.runtime import Random, stream
 from kactors.runtime.probes import sometimes
 from kactors.runtime.statements import exception_fields
-from kactors.search.user_code import located
+from kactors.search.error_locations import located
 from kactors.testing.stores.aims import ACKNOWLEDGEMENT
 from kactors.testing.stores.elements import ELEMENT_WORKLOADS
 from kactors.testing.stores.failover import Acknowledgement

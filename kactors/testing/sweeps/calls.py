@@ -24,7 +24,7 @@ from kactors.programs.current import current
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, is_users
 from kactors.runtime.sim.unhandled import Unhandled, assertion_in, is_outcome_of
-from kactors.search.user_code import users_line
+from kactors.search.error_locations import users_line
 from kactors.testing.sweeps.causes import finding_of, parts_of
 from kactors.testing.sweeps.report import Failure
 from kactors.testing.sweeps.timeline import CLIENT, functions_of

@@ -14,7 +14,7 @@ from kactors.console.plain_text import file_and_line
 from kactors.programs.loops.loop import Handle
 from kactors.programs.processes.preemption import Preemption
 from kactors.runtime.frames import awaiting, calling, is_users
-from kactors.search.user_code import lines_of
+from kactors.search.error_locations import lines_of
 from kactors.testing.sweeps.timeline import Timeline
 
 if TYPE_CHECKING:

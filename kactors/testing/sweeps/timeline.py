@@ -18,7 +18,7 @@ from kactors.interpreter.source_files import is_installed
 from kactors.programs.current import current, outside_of_programs
 from kactors.runtime.frames import awaiting, calling, is_users
 from kactors.runtime.statements import is_own
-from kactors.search.user_code import Line, lines_of, lines_text
+from kactors.search.error_locations import Line, lines_of, lines_text
 from kactors.transport.envelope import Envelope, Kind
 
 if TYPE_CHECKING:

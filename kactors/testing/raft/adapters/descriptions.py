@@ -7,7 +7,7 @@ from traceback import TracebackException
 from typing import Any, Final
 
 from kactors.interpreter.source_files import is_standard
-from kactors.search.user_code import ADDRESS
+from kactors.search.error_locations import ADDRESS
 
 _HARNESS: Final = Path(__file__).parents[2]
 #: Levels of nested objects that are shown; a message may refer to itself.

@@ -9,11 +9,11 @@ from types import ModuleType
 from typing import Any, Final
 
 from kactors.errors import KactorsError
+from kactors.search.error_locations import described
 from kactors.search.user_code import (
     CannotLoad,
     Reference,
     choose_name,
-    described,
     importable_name,
     load_module,
 )

@@ -18,7 +18,7 @@ import attrs
 from kactors.checking.raft_view import Role
 from kactors.evidence.acceptance import Acceptance
 from kactors.programs.errors import NotSimulated
-from kactors.search.user_code import located
+from kactors.search.error_locations import located
 from kactors.testing.raft.adapters.class_adapter.names import LOG
 from kactors.testing.raft.adapters.descriptions import describe_exception
 from kactors.testing.raft.hosted.glue import BadGlue, Glue, commands_in

@@ -17,7 +17,7 @@ from kactors.interpreter.source_files import is_foreign
 from kactors.programs.current import current
 from kactors.programs.processes.background_errors import NETWORK_ERRORS
 from kactors.runtime.frames import awaiting, calling
-from kactors.search.user_code import lines_of, location_of
+from kactors.search.error_locations import lines_of, location_of
 from kactors.storage.disk_faults import DiskOperation
 from kactors.storage.medium import Content
 from kactors.testing.raft.adapters.descriptions import describe_exception

@@ -19,7 +19,7 @@ from kactors.programs.processes.background_errors import NETWORK_ERRORS
 from kactors.programs.program import make_program
 from kactors.runtime.frames import calling
 from kactors.runtime.statements import exception_fields
-from kactors.search.user_code import located, location_of
+from kactors.search.error_locations import located, location_of
 from kactors.storage.disk_faults import Chance, DiskOperation
 from kactors.storage.sim_disk import SimDisk
 from kactors.testing.raft.hosted.glue import (

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kactors.checking.raft_invariants import Invariant
 from kactors.checking.raft_view import MemberView, Role
 from kactors.evidence.notice import Notice
-from kactors.search.user_code import located
+from kactors.search.error_locations import located
 from kactors.testing.raft.checks.coverage import Circumstance
 from kactors.testing.raft.hosted.evidence import Change
 from kactors.testing.raft.hosted.state import Entry, State, StateReader

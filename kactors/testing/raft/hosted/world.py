@@ -17,7 +17,7 @@ from kactors.programs.errors import NotSimulated
 from kactors.runtime.frames import calling
 from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
 from kactors.runtime.sim.timing import TimingName
-from kactors.search.user_code import lines_text
+from kactors.search.error_locations import lines_text
 from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.hosted.busy_loops import preempting
 from kactors.testing.raft.hosted.evidence import Evidence

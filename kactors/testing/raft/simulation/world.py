@@ -17,8 +17,8 @@ from kactors.interpreter.source_files import is_standard
 from kactors.runtime.sim.timing import TimingName
 from kactors.runtime.statements import exception_fields
 from kactors.search.cpu_limit import EndlessLoop
+from kactors.search.error_locations import located
 from kactors.search.signatures import place_of
-from kactors.search.user_code import located
 from kactors.testing.raft.adapters.descriptions import describe_exception
 from kactors.testing.raft.adapters.protocol import Implementation
 from kactors.testing.raft.checks.coverage import Coverage
