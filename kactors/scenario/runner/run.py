@@ -46,6 +46,7 @@ from kactors.scenario.oracles import ORACLES
 from kactors.scenario.oracles.end_state import EndRecorder, References, SameEnd
 from kactors.scenario.runner.availability import availability_of
 from kactors.scenario.runner.client_runner import ClientRunner
+from kactors.scenario.runner.convergence import Awaited, unsettled
 from kactors.scenario.runner.coverage import coverage_of
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.runner.goal_checker import GoalChecker
@@ -55,6 +56,7 @@ from kactors.scenario.runner.timeline import fault_spans
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.token import token_for
 from kactors.scenario.why.explanation import Explanation
+from kactors.scenario.why.nodes import lasting_pressure
 from kactors.scenario.why.pods import explain_step, troubled
 from kactors.transport.latency import Uniform
 
@@ -430,7 +432,6 @@ class Course:
         """Heal the core, and run until it has settled, or for ``converge_s``."""
         environment, scene = self.environment, self.environment.scene
         environment.timeline.phases["converge"] = self.clock.now_s
-
         if self.scenario.core == "everything":
             self.injector.heal(None)
         else:
