@@ -12,6 +12,7 @@ from kactors.scenario.report.axis import Axis
 from kactors.scenario.report.markup import (
     WIDTH,
     heading,
+    not_drawn,
     period_text,
     plot,
     rect,
@@ -90,7 +91,7 @@ def fault_rows(axis: Axis, faults: Sequence[FaultSpan]) -> Iterator[str]:
     for kind, spans in kinds.items():
         yield row(kind, draw_labels(axis, [_fault_label(span) for span in spans]), look="fault")
     if len(faults) > MOST_FAULTS:
-        left_out = f"{len(faults) - MOST_FAULTS} later faults are not drawn"
+        left_out = not_drawn(len(faults) - MOST_FAULTS, "later fault")
         yield row("faults", plot(_HEIGHT, (), [text_at(4, 2, left_out, "soft")]))
 
 
@@ -198,7 +199,7 @@ def event_rows(axis: Axis, samples: Sequence[Sample]) -> Iterator[str]:
         summary = tag("summary", counted(len(normal), "normal reason"))
         yield tag("details", summary + "".join(normal), class_="fold") + "\n"
     if left_out := reasons[MOST_REASONS:]:
-        yield tag("div", f"{len(left_out)} more reasons are not drawn", class_="fold quiet")
+        yield tag("div", not_drawn(len(left_out), "more reason"), class_="fold quiet")
 
 
 def _event_row(is_warning: bool, reason: str, marks: dict[int, Counter[str]]) -> str:
@@ -231,7 +232,7 @@ def host_rows(axis: Axis, timeline: Timeline, masters: Sequence[str]) -> Iterato
     )
     lanes = "".join(_host_lane(axis, timeline, host) for host in struck[:MOST_NODES])
     if len(struck) > MOST_NODES:
-        left_out = f"{len(struck) - MOST_NODES} more affected nodes are not drawn"
+        left_out = not_drawn(len(struck) - MOST_NODES, "more affected node")
         lanes += row("…", plot(_HEIGHT, (), [text_at(4, 2, left_out, "soft")]))
     if not lanes:
         yield tag("div", escape(summary), class_="fold quiet") + "\n"

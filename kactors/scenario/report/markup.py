@@ -161,3 +161,15 @@ def table(headings: Sequence[str], rows: Sequence[str], numbers: Collection[str]
 def heading(text: str) -> str:
     """Return the heading of a group of rows."""
     return tag("h2", escape(text)) + "\n"
+
+
+def not_drawn(count: int, noun: str) -> str:
+    """Return the remark that some items are left out of a drawing.
+
+    Example:
+        >>> not_drawn(1, "later fault"), not_drawn(2, "later fault")
+        ('1 later fault is not drawn', '2 later faults are not drawn')
+    """
+    if count == 1:
+        return f"1 {noun} is not drawn"
+    return f"{count} {noun}s are not drawn"

@@ -11,7 +11,17 @@ from kactors.interpreter import classes
 from kactors.scenario.report.answer import workloads_of
 from kactors.scenario.report.axis import Axis
 from kactors.scenario.report.charts import areas, columns, decades, lines, top_of
-from kactors.scenario.report.markup import WIDTH, heading, key, plot, rect, row, tag, text_at
+from kactors.scenario.report.markup import (
+    WIDTH,
+    heading,
+    key,
+    not_drawn,
+    plot,
+    rect,
+    row,
+    tag,
+    text_at,
+)
 from kactors.scenario.runner.timeline import ApiSample, MasterSample, Sample
 
 _MOST = 360
@@ -175,7 +185,7 @@ def workload_rows(axis: Axis, samples: Sequence[Sample]) -> Iterator[str]:
     for name in names[:_WORKLOADS_MAX]:
         yield _workload_row(axis, name, periods[name], down_s.get(name, 0))
     if len(names) > _WORKLOADS_MAX:
-        text = f"{len(names) - _WORKLOADS_MAX} more workloads are not drawn"
+        text = not_drawn(len(names) - _WORKLOADS_MAX, "more workload")
         yield row("…", plot(20, (), [text_at(4, 2, text, "soft")]))
 
 

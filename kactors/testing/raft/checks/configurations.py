@@ -5,10 +5,16 @@ Source: thesis, chapter 4; learners and the ways to leave a joint configuration 
 
 from bisect import bisect_right
 from collections.abc import Callable, Collection
-from typing import Any
+from typing import Any, Final
 
 from kactors.checking.raft_view import LogView, MemberView
 from kactors.testing.raft.adapters.protocol import Change, Members
+
+#: The fields ``voters``, ``outgoing`` and ``learners`` of a `MemberView`. They are compared after
+#: every step of a member, and a slice does that without a call.
+CONFIGURATION: Final = slice(
+    MemberView._fields.index("voters"), MemberView._fields.index("learners") + 1
+)
 
 
 def after_change(members: Members, change: Change) -> Members | None:

@@ -11,6 +11,7 @@ from typing import Final
 
 from kactors.checking.raft_view import MemberView, Role
 from kactors.testing.raft.adapters.protocol import Capability
+from kactors.testing.raft.checks.configurations import CONFIGURATION
 from kactors.testing.raft.checks.snapshot_coverage import SnapshotCoverage, snapshot_states
 from kactors.testing.raft.schedules.schedule import Moment
 
@@ -191,7 +192,12 @@ class Coverage:
             self.term = view.term
             for other, its_view in self._views.items():
                 self._note_term(other, its_view)
-        elif is_new or view[:2] != before[:2] or view[7:10] != before[7:10]:
+        elif (
+            is_new
+            or view.role != before.role
+            or view.term != before.term
+            or view[CONFIGURATION] != before[CONFIGURATION]
+        ):
             self._note_term(member, view)
 
     def _note_compaction(self, member: int, before: MemberView, view: MemberView) -> None:
@@ -211,9 +217,11 @@ class Coverage:
     def _note_moments(self, member: int, before: MemberView, view: MemberView) -> None:
         if view.role is not before.role and view.role in _ROLE_MOMENTS:
             self.moment(_ROLE_MOMENTS[view.role], member)
-        if view.vote not in (None, member) and view[1:3] != before[1:3]:
+        if view.vote not in (None, member) and (
+            view.term != before.term or view.vote != before.vote
+        ):
             self.moment(Moment.VOTE, member)
         if view.role is Role.LEADER and view.commit_index > before.commit_index:
             self.moment(Moment.COMMIT, member)
-        if view[7:10] != before[7:10]:
+        if view[CONFIGURATION] != before[CONFIGURATION]:
             self.moment(Moment.CONFIGURATION, member)

@@ -14,6 +14,7 @@ import attrs
 
 from kactors.checking.raft_view import MemberView, Role
 from kactors.testing.raft.adapters.protocol import Capability
+from kactors.testing.raft.checks.configurations import CONFIGURATION
 
 
 class Origin(StrEnum):
@@ -160,7 +161,9 @@ class SnapshotCoverage:
                 self._note(log, Sequel.RESTARTED_AND_ELECTED)
         elif view.last_index != log.index and not (log.is_elected and view.role is Role.LEADER):
             del self.empty_logs[member]
-        elif view.vote not in (None, member) and view[1:3] != before[1:3]:
+        elif view.vote not in (None, member) and (
+            view.term != before.term or view.vote != before.vote
+        ):
             self._note(log, Sequel.VOTED)
 
     def _watch_transfers(self, member: int, before: MemberView, view: MemberView) -> None:
@@ -169,7 +172,7 @@ class SnapshotCoverage:
         if self.senders and view.role is Role.LEADER:
             if before.role is not Role.LEADER:
                 self._states[Interruption.ELECTION.value] = 1
-            elif view[7:10] != before[7:10]:
+            elif view[CONFIGURATION] != before[CONFIGURATION]:
                 self._states[Interruption.CHANGE.value] = 1
 
     def _note_snapshot(self, member: int, before: MemberView, view: MemberView) -> None:
@@ -180,7 +183,7 @@ class SnapshotCoverage:
             ways = {
                 Origin.INSTALLED: True,
                 Origin.OVER_CONFLICT: view.last_index <= before.last_index,
-                Origin.OTHER_MEMBERS: view[7:10] != before[7:10],
+                Origin.OTHER_MEMBERS: view[CONFIGURATION] != before[CONFIGURATION],
                 Origin.INSTALLED_JOINT: bool(view.outgoing),
             }
         else:

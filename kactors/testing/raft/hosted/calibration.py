@@ -436,7 +436,9 @@ def failover_ms(implementation: "HostedRaft", found: Survey) -> int | None:
             world.network.cut(
                 cut := Effect(Kind.ISOLATE), [*links, *(link[::-1] for link in links)]
             )
-            while [_office(process.view) for process in others] == list(map(_office, views)):
+            while [_role_and_term(process.view) for process in others] == list(
+                map(_role_and_term, views)
+            ):
                 if world.now_ns - began_ns > patience_ns or world.is_exhausted:
                     return _timeout_ms(waits)
                 world.run_for(max(_MS, (world.now_ns - began_ns) // 20))
@@ -452,5 +454,5 @@ def _timeout_ms(waits: list[int]) -> int | None:
     return max(10, round(median(waits) / _FIRST_OF_TWO / _MS)) if waits else None
 
 
-def _office(view: Any) -> Any:
-    return view and view[:2]
+def _role_and_term(view: Any) -> Any:
+    return None if view is None else (view.role, view.term)

@@ -106,7 +106,10 @@ class Watch:
         if latest.vote != self._latest.vote:
             self.has_sent = False
         self._latest, before = latest, self.state
-        if self._is_new or latest[:3] != before[:3] or self._is_cutting(before, latest):
+        has_election_step = (
+            latest.role != before.role or latest.term != before.term or latest.vote != before.vote
+        )
+        if self._is_new or has_election_step or self._is_cutting(before, latest):
             if not self._is_waiting:
                 self._is_waiting = True
                 self._world.after(_REST_NS, self._accept_at_rest, self._reader)
@@ -220,7 +223,8 @@ class Watch:
             return False
         if layout.shape.index is not None:  # which tells, unless no entry is left
             is_leader, before = state.role is Role.LEADER, self.state
-            if is_leader and state[:2] == before[:2] and before.last_index > state.commit_index:
+            was_leader = before.role is Role.LEADER and before.term == state.term
+            if is_leader and was_leader and before.last_index > state.commit_index:
                 return False  # no snapshot has entries that are not committed
             had_entries = is_leader or (bool(before.log) and not is_new)
             return had_entries and not state.log and state.commit_index > 0
@@ -258,7 +262,8 @@ class Watch:
         leader, and a candidate may give up. None of that is a second vote.
         """
         world, member, term, vote = self._world, self._member.member, state.term, state.vote
-        is_candidate = state.role is not Role.FOLLOWER and state[:2] != before[:2]
+        has_changed = state.role != before.role or state.term != before.term
+        is_candidate = state.role is not Role.FOLLOWER and has_changed
         skips_campaign = is_candidate and state.role is Role.LEADER
         if skips_campaign and vote is not None and vote == before.vote and not world.candidates:
             world.warn(Notice("state-not-observed", _NO_CANDIDATES, part="candidate"))

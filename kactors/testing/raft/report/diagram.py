@@ -127,7 +127,7 @@ def _role_stretches(
             continue
         at = places[count] if count >= 0 else _LEFT
         if (stretch := present.get(event.member)) is not None:
-            if event.kind == "view" and event.detail[:4] == stretch.view[:4]:
+            if event.kind == "view" and _drawn_state(event.detail) == _drawn_state(stretch.view):
                 continue  # a longer log is no new period
             if count >= 0:
                 stretches.append(attrs.evolve(stretch, end=at))
@@ -135,6 +135,11 @@ def _role_stretches(
         if event.kind == "view":
             present[event.member] = Stretch(event.member, at, width, event.detail)
     return stretches + [present[member] for member in sorted(present)]
+
+
+def _drawn_state(view: MemberView) -> tuple[object, ...]:
+    """Return the fields of a view whose change begins a new period in the drawing."""
+    return view.role, view.term, view.vote, view.commit_index
 
 
 def _message_arrows(shown: Sequence[RecordedStep], places: Sequence[float]) -> list[Arrow]:
@@ -178,7 +183,11 @@ def draw(
         details: paragraphs that explain it, such as a traceback.
     """
     layout = lay_out(recorder, MOST_DRAWN)
-    left_out = f"{layout.left_out:,} earlier events are not drawn. " if layout.left_out else ""
+    left_out = ""
+    if layout.left_out == 1:
+        left_out = "1 earlier event is not drawn. "
+    elif layout.left_out:
+        left_out = f"{layout.left_out:,} earlier events are not drawn. "
     body = _BODY.substitute(
         title=escape(title),
         details="".join(f"<pre>{escape(paragraph)}</pre>\n" for paragraph in details),

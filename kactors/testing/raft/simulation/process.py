@@ -335,7 +335,7 @@ class Process:
         world.coverage.stepped(self.member, view)
         if (
             before is not None
-            and view[5:7] != before[5:7]
+            and (view.last_index != before.last_index or view.last_term != before.last_term)
             and world.observer.rewritten(self.member)
         ):
             self.note(Circumstance.TRUNCATING)

@@ -85,7 +85,9 @@ class Recorder:
         if before == view:
             return
         self.views[member] = view
-        has_new_log = before is not None and before[5:7] != view[5:7]
+        has_new_log = before is not None and (
+            view.last_index != before.last_index or view.last_term != before.last_term
+        )
         if rewritten and has_new_log:
             self._append_happening(RecordedStep(at_ns, "rewritten", member, detail=rewritten))
         self._append_happening(RecordedStep(at_ns, "view", member, detail=view))

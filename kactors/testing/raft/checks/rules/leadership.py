@@ -11,6 +11,7 @@ from kactors.testing.raft.adapters.meanings import Meaning
 from kactors.testing.raft.adapters.protocol import Change
 from kactors.testing.raft.adapters.traits import Trait
 from kactors.testing.raft.checks.configurations import (
+    CONFIGURATION,
     after_change,
     agreed,
     describe_members,
@@ -120,7 +121,7 @@ class LeaderRules:
             self._check_commit(before, view)
             while self._uncommitted and self._uncommitted[0][0] <= view.commit_index:
                 self._uncommitted_bytes -= self._uncommitted.popleft()[1]
-        if view[7:10] != before[7:10]:
+        if view[CONFIGURATION] != before[CONFIGURATION]:
             self.reads.note_confirmed(before)
             self._track_members(view)
             if not is_voter(view, self._member):

@@ -8,7 +8,7 @@ from kactors.testing.raft.adapters import meanings
 from kactors.testing.raft.adapters.meanings import Meaning
 from kactors.testing.raft.adapters.protocol import Change, Output, Storage
 from kactors.testing.raft.adapters.traits import Trait
-from kactors.testing.raft.checks.configurations import describe_members, members_of
+from kactors.testing.raft.checks.configurations import CONFIGURATION, describe_members, members_of
 from kactors.testing.raft.checks.rules.disk import DiskRules
 from kactors.testing.raft.checks.rules.elections import ElectionRules
 from kactors.testing.raft.checks.rules.farewell import Farewell
@@ -124,9 +124,13 @@ class MemberRules:
         if not is_same_role:
             self.stopped()
         self._view = view
-        if view.commit_index != before.commit_index or view[7:10] != before[7:10]:
+        if view.commit_index != before.commit_index or view[CONFIGURATION] != before[CONFIGURATION]:
             self._check_configuration(view)
-            if leadership is not None and view[7:10] != before[7:10] and view.term == before.term:
+            if (
+                leadership is not None
+                and view[CONFIGURATION] != before[CONFIGURATION]
+                and view.term == before.term
+            ):
                 self._farewell = Farewell(self._book, self._member, leadership.peers, before, view)
         if view.term != before.term:
             self._acknowledged = self._round = 0
@@ -154,7 +158,9 @@ class MemberRules:
             return
         history.extend(self._log, min(view.commit_index, view.last_index))
         expected = history.at(view.commit_index)
-        if view[7:10] != expected[:3] and members_of(view)[:3] != expected[:3]:
+        # A view shows only these groups. It need not have sorted them, as `members_of` does.
+        shown = expected.voters, expected.outgoing, expected.learners
+        if view[CONFIGURATION] != shown and members_of(view)[: len(shown)] != shown:
             self._report(
                 Rule.CONFIGURATION,
                 f"has {describe_members(members_of(view))} at commit index {view.commit_index}, "

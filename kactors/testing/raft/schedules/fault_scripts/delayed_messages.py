@@ -1,10 +1,22 @@
-"""Fault scripts in which messages arrive late, twice, or after a restart."""
+"""Fault scripts in which messages arrive late, twice, or after a restart.
+
+Each function draws a list of faults, given the election timeout in milliseconds. The arguments of a
+`RaftFault` are its kind, its target, the time since the previous fault, its duration, and ``pick``.
+That number selects the variant of a fault by its remainders, and the member for `Target.ANY`.
+"""
 
 from typing import Final
 
 from kactors.testing.raft.adapters.protocol import Rng
 from kactors.testing.raft.schedules.fault_scripts.fault_script import fault_script
 from kactors.testing.raft.schedules.schedule import Kind, RaftFault, Target
+
+#: The ``pick`` with which a clog holds the messages to a member, and a clock jumps by two election
+#: timeouts.
+_HOLD_INCOMING: Final = 1
+#: A clog has three directions and a clock jump two lengths, so adding this to a ``pick`` changes
+#: neither.
+_SAME_VARIANT: Final = 6
 
 
 @fault_script(Kind.CLOG)
@@ -24,7 +36,9 @@ def messages_of_a_former_leader(rng: Rng, timeout: int) -> list[RaftFault]:
 @fault_script(Kind.MUTE)
 def late_votes(rng: Rng, timeout: int) -> list[RaftFault]:
     """Deliver the votes for one campaign during the candidate's next one."""
-    pick = 1 + 6 * rng.below(4)
+    # The faults share one pick, so that they strike the same member, the candidate. Which one that
+    # is varies, as far as the size of the cluster allows, while the variants stay the same.
+    pick = _HOLD_INCOMING + _SAME_VARIANT * rng.below(4)
     return [
         RaftFault(Kind.CLOG, Target.ANY, timeout, timeout, pick),
         RaftFault(Kind.CLOCK_JUMP, Target.ANY, pick=pick),
