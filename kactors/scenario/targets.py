@@ -25,15 +25,9 @@ from kactors.faults.plan import FaultPlan
 from kactors.faults.when import Messages
 from kactors.scenario.assertions.absence import Gone
 from kactors.scenario.assertions.client_predicates import FasterThan, Served
+from kactors.scenario.assertions.cluster_predicates import Completed, Ready, RolloutFailed
 from kactors.scenario.assertions.goals import Goal
-from kactors.scenario.assertions.predicates import (
-    Completed,
-    PodPredicate,
-    Predicate,
-    Ready,
-    RolloutFailed,
-    with_leaves,
-)
+from kactors.scenario.assertions.predicates import PodPredicate, Predicate, with_leaves
 from kactors.scenario.clients import Calls
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.known_objects import WORKLOADS

@@ -14,8 +14,8 @@ from kactors.resilience.runs.impact import Impact
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.trial import Trial
 from kactors.scenario.assertions.client_predicates import Served
+from kactors.scenario.assertions.cluster_predicates import Ready
 from kactors.scenario.assertions.goals import Always, Goal
-from kactors.scenario.assertions.predicates import Ready
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.yaml_format import scenarios_to_yaml
 

@@ -22,8 +22,9 @@ from kactors.faults.plan import FaultPlan
 from kactors.forks.forked_process import Death, in_copy
 from kactors.forks.waiting_copy import CopyServer, WaitingCopy, leave_copy
 from kactors.interpreter.preloading import preload
+from kactors.scenario.assertions.cluster_predicates import Pending
 from kactors.scenario.assertions.goals import Goal
-from kactors.scenario.assertions.predicates import Pending, leaves_of
+from kactors.scenario.assertions.predicates import leaves_of
 from kactors.scenario.build import build_id
 from kactors.scenario.detail import at_needed_detail
 from kactors.scenario.runner.convergence import core_of

@@ -29,8 +29,9 @@ from kactors.faults.fault import Fault
 from kactors.faults.when import At, For, Until
 from kactors.node.proxy.endpoint import SERVICE_NAME_LABEL
 from kactors.runtime.random import stream
+from kactors.scenario.assertions.cluster_predicates import Pending
 from kactors.scenario.assertions.goals import Always, Goal
-from kactors.scenario.assertions.predicates import AllOf, Pending, Predicate
+from kactors.scenario.assertions.predicates import AllOf, Predicate
 from kactors.scenario.runner.ground_truth import GroundTruth
 from kactors.scenario.runner.view import View
 from kactors.scenario.scenario import Scenario

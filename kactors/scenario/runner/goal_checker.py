@@ -11,20 +11,22 @@ from kactors.evidence.notice import Notice
 from kactors.interpreter import classes
 from kactors.scenario.assertions.absence import Gone
 from kactors.scenario.assertions.client_predicates import ApiAnswers, FasterThan, Served
-from kactors.scenario.assertions.goals import Always, Eventually, Goal
-from kactors.scenario.assertions.predicates import (
-    AllOf,
+from kactors.scenario.assertions.cluster_predicates import (
     Completed,
     Leads,
     NodesReady,
     Pending,
-    PodPredicate,
-    Predicate,
     Ready,
     RolloutFailed,
     Running,
-    Undecided,
     Waiting,
+)
+from kactors.scenario.assertions.goals import Always, Eventually, Goal
+from kactors.scenario.assertions.predicates import (
+    AllOf,
+    PodPredicate,
+    Predicate,
+    Undecided,
     leaves_of,
 )
 from kactors.scenario.errors import GoalRaised
