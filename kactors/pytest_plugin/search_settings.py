@@ -103,7 +103,9 @@ class SearchSettings(NamedTuple):
             _value_of(config, option) for option in OFFERED
         )
         if seed is not None and seed < 0:
-            raise pytest.UsageError("--kactors-seed: the seeds of a test begin with 0")
+            raise pytest.UsageError(
+                "--kactors-seed: the seeds of a test begin with 0, so give 0 or more"
+            )
         names = _fault_names(faults) if faults else ()
         return cls(runs, seed or 0, max_time_s, names, jobs, Path(replays or ".kactors"))
 

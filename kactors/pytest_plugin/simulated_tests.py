@@ -135,7 +135,9 @@ class SimulatedTests:
         # The caller has the session's options, and receives the verdict.
         caller, settings = Caller.current(), _settings_of(item)
         if not isinstance(item, pytest.Function):
-            _leave_out(item, caller, "it is not a Python function")
+            _leave_out(
+                item, caller, "it is not a Python function, so run it without the simulation"
+            )
         # The limit of pytest-timeout is meant for one run, in real time.
         if cancel := getattr(item.config.hook, "pytest_timeout_cancel_timer", None):
             cancel(item=item)
@@ -179,7 +181,10 @@ class SimulatedTests:
                 # The fixtures are set up on the real machine. The decorator sees that it is not
                 # within a run, and so searches the seeds of the test's body by itself.
                 runs.run()
-            text = f"{_SHARES_FIXTURES}: {test.obstacle}"
+            text = (
+                f"{_SHARES_FIXTURES}: {test.obstacle}. To avoid that, create what the test "
+                "changes in its body."
+            )
             warnings.warn(Notice("not-simulated", text, feature="fixtures"), UntestedWarning, 1)
         self._warn_of_files()
 

@@ -418,7 +418,10 @@ def compare(
     if our_end is not None and their_end is not None:  # both have come up
         all_differences += differences(our_end, their_end, kinds)
     elif not all_differences:
-        raise InvalidScenario(f"both runs fail before their end: {ours.violations[0].text}")
+        raise InvalidScenario(
+            f"both runs fail before their end: {ours.violations[0].text}"
+            ". Make the scenario pass with `kactors run` first"
+        )
     return Comparison(scenario.name, seed, replaced, theirs, ours, tuple(all_differences))
 
 

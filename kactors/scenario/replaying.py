@@ -40,7 +40,10 @@ class Repetition:
             loaded = with_original_places(load(Path(source), images))
             return cls(loaded, loaded.seed or 0)
         if not source.strip().startswith("kactors-") and Path(source).suffix:
-            raise UnknownToken(f"there is no file {source!r}, and it is not a replay token")
+            raise UnknownToken(
+                f"there is no file {source!r}, and it is not a replay token"
+                ": give the file or the token that the failed run has printed"
+            )
         token = Token.parse(source)
         loaded = _load_by_name(folder, token.scenario, images)
         scenario, reference = token.applied_to(loaded.scenario), token.reference or loaded.reference

@@ -38,7 +38,12 @@ def with_fault_plan(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, 
     except KactorsError as problem:
         raise InvalidScenario(f"--fault-plan: {problem}") from problem
     left_out = [
-        Notice("ignored-input", f"left out: {note}", input=note, of="fault-plan")
+        Notice(
+            "ignored-input",
+            f"left out: {note}; remove it from the file of --fault-plan, or accept this warning",
+            input=note,
+            of="fault-plan",
+        )
         for note in fault_file.ignored
     ]
     return attrs.evolve(loaded, scenario=changed), left_out

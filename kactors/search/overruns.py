@@ -32,7 +32,7 @@ def cut_off_text(activity: str, problem: TimeUp) -> Notice:
     """Return a warning about work that a limit has ended, with the user's line if there is one."""
     line = users_line(problem)
     place = f" (in {line})" if line else ""
-    return Notice("cut-off", f"the time limit cut off {activity}{place}")
+    return Notice("cut-off", f"the time limit cut off {activity}{place}: raise the limit")
 
 
 @contextmanager

@@ -60,7 +60,10 @@ class PythonSource(SubjectSource):
         except (Exception, SystemExit) as problem:  # whatever a user's class raises
             raise CannotLoad(f"{label}() creates no subject: {with_callers(problem)}") from problem
         if not isinstance(subject, Subject):
-            raise CannotLoad(f"{label} is not a subclass of kactors.testing.Subject")
+            raise CannotLoad(
+                f"{label} is not a subclass of kactors.testing.Subject"
+                ": name a class that inherits from it"
+            )
         return cls(make, faults, parsed.place, name)
 
     def job(self) -> tuple[Callable[..., Subject[Any, Any]], tuple[Any, ...]]:

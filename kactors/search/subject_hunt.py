@@ -245,7 +245,10 @@ def _coverage_of_hunt(campaign: Campaign, coverage: Coverage) -> Coverage:
     """Return the coverage of the runs, with what only the hunt as a whole shows."""
     # Only the subject knows whether a violation ends its run, so this is no lack of evidence.
     if coverage.ended_early and not campaign.new_failures:
-        text = "every run had an accepted violation, so what comes after it may be untested"
+        text = (
+            "every run had an accepted violation, so what comes after it may be untested"
+            ": fix that violation to test the rest"
+        )
         warning = Notice("check-incomplete", text, check="after-accepted")
         coverage = attrs.evolve(coverage, limits=(*coverage.limits, warning))
     return coverage.requiring(*fault_evidence(campaign.faults))
@@ -347,7 +350,10 @@ def untested_faults(campaign: Campaign, kinds: Sequence[str] | None = None) -> l
     if campaign.new_failures or not campaign.runs or not campaign.complete:
         return []
     text = "this kind of fault never had an effect, so it was not tested"
-    return [Notice("fault-without-effect", f"{text}: {kind}", fault=kind) for kind in kinds]
+    return [
+        Notice("fault-without-effect", f"{text}: {kind}. Make more runs", fault=kind)
+        for kind in kinds
+    ]
 
 
 def failures_text(campaign: Campaign) -> str:

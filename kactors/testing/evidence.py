@@ -37,7 +37,10 @@ def history_limits(accepted: Iterable[Notice]) -> list[Notice]:
     checks = {finding.fields.get("check", finding.code) for finding in accepted}
     if not checks & {"linearizable", "not-linearizable", "isolation-anomaly"}:
         return []
-    text = "a history with an accepted violation cannot be checked in full, so it may have others"
+    text = (
+        "a history with an accepted violation cannot be checked in full, so it may have others"
+        ": fix the accepted one to get the full check"
+    )
     return [Notice("history-partly-checked", text)]
 
 

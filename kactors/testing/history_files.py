@@ -34,7 +34,9 @@ from kactors.testing.evidence import history_limits
 _GRACE_S: Final = 0.5
 #: The operations of `OBJECT_MODELS` that fit every state.
 _BLIND_WRITES: Final = frozenset({"add", "append", "enqueue", "put", "remove", "subtract"})
-_NO_READS: Final = "no read was answered, so the history could not have shown a violation"
+_NO_READS: Final = (
+    "no read was answered, so the history could not have shown a violation: record reads, too"
+)
 _ONLY_BY_PARTS: Final = (
     "each key was checked, but not the order between keys where several clients change keys at the "
     "same instant: record finer times, or sequence numbers"
@@ -185,8 +187,17 @@ class HistoryCheck:
 
     def _judge(self, history: AnyHistory | None, answer: Answer) -> Judgement:
         evidence = [
-            Evidence("history-decided", "the history was not decided", answer.is_decided),
-            Evidence("operation-acknowledged", "no operation was carried out", answer.has_answers),
+            Evidence(
+                "history-decided",
+                "the history was not decided"
+                ": raise --max-steps or --max-time, or check a shorter history",
+                answer.is_decided,
+            ),
+            Evidence(
+                "operation-acknowledged",
+                "no operation was carried out: record a history in which some operations succeed",
+                answer.has_answers,
+            ),
         ]
         # Only its author knows which operations of a custom model read.
         if history and answer.is_decided and not _is_custom(self.model):

@@ -481,8 +481,14 @@ def test_the_json_says_which_evidence_is_missing(tmp_path: Path) -> None:
     undecided = run(tmp_path, text(hopeless()), "--max-steps=1", "--json=-")
     refused = run(tmp_path, text(REFUSED), "--json=-")
 
-    assert json.loads(undecided.stdout)["inconclusive"] == "the history was not decided"
-    assert json.loads(refused.stdout)["inconclusive"] == "no operation was carried out"
+    assert (
+        json.loads(undecided.stdout)["inconclusive"] == "the history was not decided"
+        ": raise --max-steps or --max-time, or check a shorter history"
+    )
+    assert (
+        json.loads(refused.stdout)["inconclusive"] == "no operation was carried out"
+        ": record a history in which some operations succeed"
+    )
 
 
 @pytest.mark.parametrize(

@@ -249,7 +249,7 @@ def test_a_hunt_in_a_subject_reports_the_faults_that_never_started():
     assert hunted(struck, injects=False).reason == "none of the faults started"
     assert hunted(Crash("a", start=At(100))).reason == "none of the faults started"
     assert hunted(struck, Crash("@follower:3", start=NOW)).warnings == (
-        "no fault of '@follower:3' ever started",
+        "no fault of '@follower:3' ever started: make more runs, or longer ones",
     )
     with pytest.raises(UnknownHostError, match=r"did you mean '@leader'(?s:.*)schedule 0"):
         hunted(Crash("@leeder", start=NOW))
@@ -265,7 +265,9 @@ def test_a_hunt_reports_a_missed_role_that_only_some_schedules_name():
 
     other, late = [Crash("a", start=NOW)], [Crash("@leader", start=At(100))]
 
-    assert warnings(other, late, other) == ("no fault of '@leader' ever started",)
+    assert warnings(other, late, other) == (
+        "no fault of '@leader' ever started: make more runs, or longer ones",
+    )
     assert warnings(late, [Crash("@leader", start=NOW)], late) == ()
 
 

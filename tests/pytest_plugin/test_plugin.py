@@ -353,7 +353,11 @@ def test_a_test_that_tested_nothing_is_inconclusive_and_an_untested_part_is_a_wa
     result.assert_outcomes(passed=1, failed=1)
     assert result.ret == 3
     result.stdout.fnmatch_lines(
-        ["INCONCLUSIVE: the program under test never did anything", "*did you mean `web`? *"]
+        [
+            "INCONCLUSIVE: the program under test never did anything: check its command, and read "
+            "its output with --logs",
+            "*did you mean `web`? *",
+        ]
     )
     assert "kactors_warning" in (pytester.path / "result.xml").read_text()
     run(UNTESTED, "--kactors-strict", "-k", "partly").assert_outcomes(failed=1)

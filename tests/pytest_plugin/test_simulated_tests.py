@@ -469,7 +469,7 @@ def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
             "* was not simulated: it connects to port *",
             "* was not simulated: it connects to 192.0.2.1, *",
             "* was not simulated: * was killed by SIGABRT*",
-            "* was not simulated: it is no Python function*",
+            "* was not simulated: it is not a Python function, so run it without the simulation*",
         ]
     )
     strict = run(UNSIMULATED, "--kactors-simulate", "--kactors-strict", "-k", "process or warning")

@@ -95,7 +95,10 @@ def test_a_workload_that_never_comes_up_hides_no_other_and_allows_no_pass():
 
     (finding,) = judgement("not-settled:*/db").findings
     assert finding.id.endswith("default/web")
-    assert judgement("not-settled").reason == "no run got to its final checks"
+    assert (
+        judgement("not-settled").reason == "no run got to its final checks"
+        ": fix the failure that ended the runs, even if it is accepted"
+    )
 
 
 def test_a_scenario_whose_only_fault_has_no_effect_is_inconclusive():

@@ -127,7 +127,9 @@ def test_a_goal_after_the_end_is_told_when_the_run_has_ended():
     checker, _, finish = judged(Always("g", Later(0), after=9), until=4)
     finish(4.5)
 
-    assert warnings_of(checker, 4.5)[0].endswith("it begins at 9 s, and the run ended at 4.5 s")
+    assert warnings_of(checker, 4.5)[0].endswith(
+        "it begins at 9 s, and the run ended at 4.5 s; give an earlier `after`, or a longer chaos_s"
+    )
 
 
 def test_a_prefix_that_selects_two_workloads_gets_a_warning():

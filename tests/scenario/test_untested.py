@@ -217,7 +217,8 @@ def misspelt():
         "no call of `wbe` was served: no Service `wbe`; did you mean `web`?",
         "the client `idle` recorded no operation",
         "Bounce('n1') never started: it begins at 90 s, but the faults end at 8 s",
-        "Bounce('m1') never started: its trigger When(Sent(tag='no.such.tag')) never occurred",
+        "Bounce('m1') never started: its trigger When(Sent(tag='no.such.tag')) never occurred"
+        "; choose another, or a fixed time",
         "when no host was @pod:default/app=wbe; did you mean `app=web`?",
         "never started: no running pod matched `default/app=wbe`; did you mean `app=web`?",
         "and `default/app=web`; only containers with --images send any to each other",
@@ -250,7 +251,11 @@ def test_a_goal_that_watched_nothing_is_not_judged(misspelt):
             {"faults": FaultPlan((Bounce("n1", start=At(90), end=For(1)),))},
             "none of the faults started",
         ),
-        ({"programs": [lambda: None]}, "the program under test never did anything"),
+        (
+            {"programs": [lambda: None]},
+            "the program under test never did anything"
+            ": check its command, and read its output with --logs",
+        ),
     ],
 )
 def test_a_run_that_tested_nothing_is_inconclusive(changes, reason):
@@ -266,7 +271,10 @@ def test_a_seed_of_a_storm_that_draws_no_fault_holds():
 
     outcome = branched(attrs.evolve(drawn, faults=FaultPlan(), topology=tiny().topology))
 
-    assert (outcome.verdict, outcome.warnings) == ("held", ("the storm started no fault",))
+    assert (outcome.verdict, outcome.warnings) == (
+        "held",
+        ("the storm started no fault: give a longer chaos_s, or try other seeds",),
+    )
 
 
 @pytest.mark.slow

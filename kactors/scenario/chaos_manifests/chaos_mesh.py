@@ -88,7 +88,10 @@ def network_chaos(
     if direction not in _SIDES:
         raise InvalidManifest(f"direction is {direction!r}: give to, from or both")
     if action not in {"partition", "bandwidth", "netem", *_NETEM[:-1]}:
-        raise InvalidManifest(f"there is no action {action!r} of NetworkChaos")
+        raise InvalidManifest(
+            f"there is no action {action!r} of NetworkChaos"
+            ": give partition, bandwidth, netem, delay, loss, duplicate or corrupt"
+        )
     if spec.get("externalTargets") and targets is None:
         raise NoCounterpart("externalTargets: there is nothing outside of the cluster")
     if direction != "to" and targets is None and action != "partition":
@@ -183,7 +186,10 @@ def pod_chaos(
     """Yield the faults for a ``PodChaos``; for control plane pods, they affect the host."""
     action = spec.get("action")
     if action not in {"pod-kill", "pod-failure", "container-kill"}:
-        raise InvalidManifest(f"there is no action {action!r} of PodChaos")
+        raise InvalidManifest(
+            f"there is no action {action!r} of PodChaos"
+            ": give pod-kill, pod-failure or container-kill"
+        )
     containers = [str(name) for name in spec.get("containerNames") or ()]
     if action == "container-kill" and not containers:
         raise InvalidManifest("action container-kill needs containerNames")
@@ -219,7 +225,7 @@ def time_chaos(
         yield f"clockIds {', '.join(others)}: only the wall clock jumps"
     offset = seconds(spec.get("timeOffset"))
     if not offset:
-        raise InvalidManifest("timeOffset is 0: no clock would jump")
+        raise InvalidManifest("timeOffset is 0: no clock would jump; give an offset such as -10m")
     if sources.pods:
         raise NoCounterpart(
             "pods have their node's clock: to move it for the whole node, use selector.nodes alone"
@@ -251,11 +257,15 @@ def io_chaos(
     action = spec.get("action")
     share = probability(spec, "percent")
     if action not in {"latency", "fault", "attrOverride", "mistake"}:
-        raise InvalidManifest(f"there is no action {action!r} of IOChaos")
+        raise InvalidManifest(
+            f"there is no action {action!r} of IOChaos: give latency, fault or mistake"
+        )
     if action == "attrOverride":
         raise NoCounterpart("action attrOverride: files have no attributes that change")
     if not share:
-        raise InvalidManifest("percent is 0: no operation would be affected")
+        raise InvalidManifest(
+            "percent is 0: no operation would be affected; give a number from 1 to 100"
+        )
     errno = whole(spec.get("errno") or 0, "errno")
     if action == "fault" and not errno:
         raise InvalidManifest("action fault needs an errno, such as 5")
@@ -300,7 +310,9 @@ def block_chaos(
 ) -> Iterator[Result]:
     """Yield the faults for a ``BlockChaos``."""
     if spec.get("action") != "delay":
-        raise InvalidManifest(f"there is no action {spec.get('action')!r} of BlockChaos")
+        raise InvalidManifest(
+            f"there is no action {spec.get('action')!r} of BlockChaos: give delay"
+        )
     latency = seconds((spec.get("delay") or {}).get("latency"))
     for name in disk_hosts(sources):
         yield slow_disk(name, latency, span)

@@ -76,7 +76,9 @@ def read_chaos_manifests(text: str, hosts: Sequence[str], until_s: float) -> Cha
     except MalformedManifest as problem:
         raise InvalidManifest(str(problem)) from problem
     if not documents:
-        raise InvalidManifest("there is no manifest")
+        raise InvalidManifest(
+            "there is no manifest: give a file with experiments of Chaos Mesh or Litmus"
+        )
     reader = _Reader(Hosts(hosts), until_s)
     # Litmus' experiments hold the defaults of its engines, so they come first.
     for document in sorted(documents, key=lambda obj: obj.get("kind") != "ChaosExperiment"):
@@ -124,7 +126,9 @@ class _Reader:
     def read(self, document: Any) -> None:
         """Convert one manifest."""
         if not isinstance(document, Mapping) or "kind" not in document:
-            raise InvalidManifest("a document is not a manifest: it has no kind")
+            raise InvalidManifest(
+                "a document is not a manifest: it has no kind; add one, or remove the document"
+            )
         kind = str(document["kind"])
         metadata = document.get("metadata") or {}
         self._name = f"{kind} {metadata.get('name', '')}".strip()
@@ -137,7 +141,7 @@ class _Reader:
             return
         spec = document.get("spec")
         if not isinstance(spec, Mapping):
-            raise InvalidManifest(f"{self._name} has no spec")
+            raise InvalidManifest(f"{self._name} has no spec: add one")
         if str((metadata.get("annotations") or {}).get(_PAUSE)).lower() == "true":
             self._record_ignored(f"it is paused by the annotation {_PAUSE}")
             return

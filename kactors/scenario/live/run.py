@@ -137,7 +137,12 @@ def run_live(scenario: Scenario, seed: int, options: LiveOptions) -> Outcome:
     for part in (*left_out, *_LEFT_OUT):
         options.without(part)
     warnings = [
-        Notice("ignored-input", f"left out of the live run: {part}", input=part, of="live-run")
+        Notice(
+            "ignored-input",
+            f"left out of the live run: {part}; to test it, run without --live",
+            input=part,
+            of="live-run",
+        )
         for part in left_out
     ]
     topology = scenario.topology

@@ -25,6 +25,7 @@ _SHOWN_MAX: Final = 3
 _NOT_COMPARED: Final = (
     "the end state was not compared with that of a run without faults, because one of the two did "
     "not settle, or they carried out different steps"
+    ": check that the scenario passes without faults, or give it more converge_s"
 )
 
 

@@ -77,7 +77,7 @@ def coverage_of(
         if not random_faults:
             untested |= _untested_faults(environment, missed)
         elif not started:
-            text = "the storm started no fault"
+            text = "the storm started no fault: give a longer chaos_s, or try other seeds"
             untested["storm"] = Notice("fault-never-started", text, fault="storm")
         untested |= _untested_programs(environment, silent)
     untested |= _unused_images(environment)
@@ -99,15 +99,21 @@ def _evidence(
 ) -> Iterator[Evidence]:
     """Yield what a run needs for a pass besides its faults and goals."""
     if programs:
-        lack = "the program under test never did anything"
+        lack = (
+            "the program under test never did anything"
+            ": check its command, and read its output with --logs"
+        )
         yield Evidence("program-worked", lack, len(silent) < len(programs))
     images = environment.images
     if images.are_given and images.simulated and any(images.given):
-        lack = "all containers were simulated: no pod used any of the images"
+        lack = (
+            "all containers were simulated: no pod used any of the images"
+            ". Check that the images' names match those in the manifests"
+        )
         yield Evidence("image-used", lack, any(map(images.given.find, environment.known.images)))
     histories = (history for group in environment.histories.values() for history in group)
     if operations := [operation for history in histories for operation in history.operations]:
-        lack = "no operation of any client succeeded"
+        lack = "no operation of any client succeeded: check the addresses that the clients use"
         has_succeeded = any(map(_has_succeeded, operations))
         yield Evidence("operation-acknowledged", lack, has_succeeded, can_be_waived=True)
     yield from environment.scene.evidence
@@ -147,7 +153,7 @@ def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> st
     fault, known = missed.fault, environment.known
     if not missed.due:
         if not isinstance(fault.start, At):
-            return f"its trigger {fault.start!r} never occurred"
+            return f"its trigger {fault.start!r} never occurred; choose another, or a fixed time"
         end_s = environment.timeline.phases.get("converge", environment.clock.now_s)
         return (
             f"it begins at {fault.start.seconds:g} s, but the faults end at {end_s:g} s; start it "
@@ -217,22 +223,35 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
             text = f"{subject} matched nothing: {unmatched}"
             yield key, Notice("step-unmatched", text, step=step.summary)
         elif warning := environment.admin.ignored_fields.get(repr(step)):
-            text = f"{subject} has an {warning}, which the API server has ignored"
+            text = (
+                f"{subject} has an {warning}, which the API server has ignored"
+                ": correct its name, or remove it"
+            )
             yield key, Notice("ignored-input", text, input="field", of=step.summary)
         elif record is None:
-            text = f"{subject} had not finished at the end of the run"
+            text = (
+                f"{subject} had not finished at the end of the run"
+                ": start it earlier, or give a longer chaos_s"
+            )
             yield key, Notice("step-unfinished", text, step=step.summary)
         elif record.may_fail and step.is_not_found(record.problem):
             text = f"{subject} matched nothing: {record.problem}"
             yield key, Notice("step-unmatched", text, step=step.summary)
         elif not (record.done or record.may_fail) and scenario.budget == "beyond":
-            text = f"{subject} was not carried out: {record.problem}"  # else it is a violation
+            # With any other budget, this is a violation.
+            text = (
+                f"{subject} was not carried out: {record.problem}; move it away from the faults, "
+                "or give it more patience_s"
+            )
             yield key, Notice("step-unfinished", text, step=step.summary)
 
 
 def _untested_programs(environment: RunEnvironment, silent: Sequence[str]) -> Untested:
     for host in silent:
-        text = f"the program `{host}` never made or received a connection"
+        text = (
+            f"the program `{host}` never made or received a connection"
+            ": check its command, and read its output with --logs"
+        )
         yield host, Notice("program-idle", text, program=host)
     for program in environment.scenario.programs:
         if program.earlier and program.upgrade_at_s > environment.clock.now_s:
@@ -254,7 +273,9 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
         if not missing or not service_named(calls.service):
             was_called = any(traffic.counts.values())
             port = traffic.target.port
-            missing = f"no pod answered on port {port}" if was_called else "none was made"
+            missing = "none was made; give a longer chaos_s"
+            if was_called:
+                missing = f"no pod answered on port {port}; check the Service's selector and ports"
         text = f"no call of `{calls.service}` was served: {missing}"
         yield f"calls {calls.service}", Notice("nothing-served", text, client=calls.service)
     for load in environment.scenario.load:
@@ -269,7 +290,10 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
         operations = [operation for history in histories for operation in history.operations]
         if not any(map(_has_succeeded, operations)):
             problem = "only refused or unanswered operations" if operations else "no operation"
-            text = f"the client `{name}` recorded {problem}, so its history was not checked"
+            text = (
+                f"the client `{name}` recorded {problem}, so its history was not checked"
+                ": check the address that it uses, and that it records its operations"
+            )
             yield f"client {name}", Notice("nothing-served", text, client=name)
 
 
@@ -333,7 +357,10 @@ def _input_of_closed_gates(environment: RunEnvironment) -> Iterator[Notice]:
     manifests = (*scenario.workload, *scenario.setup, *applied)
     ignored = (use for obj in manifests for use in gated_input(obj))
     for subject, gate in dict.fromkeys(ignored):
-        text = f"{subject} was ignored, because the feature gate {gate} is off, as it is by default"
+        text = (
+            f"{subject} was ignored, because the feature gate {gate} is off, as it is by default"
+            ": remove it, or test it on a real cluster with that gate"
+        )
         yield Notice("ignored-input", text, input=subject)
 
 
@@ -353,7 +380,8 @@ def _fields_of_later_releases(environment: RunEnvironment) -> Iterator[Notice]:
             yield Notice(
                 "field-of-later-release",
                 f"{path} of {resource} works here, but Kubernetes has it only from 1.{since} on, "
-                f"so what 1.{minor} does without it was not tested",
+                f"so what 1.{minor} does without it was not tested"
+                ": remove the field, or choose a later release",
                 field=f"{resource}/{path}",
             )
 
@@ -374,7 +402,7 @@ def _blind_autoscalers(environment: RunEnvironment) -> Iterator[Notice]:
                 "not-simulated",
                 f"the HorizontalPodAutoscaler {namespace}/{name} sees the CPU usage of the pods' "
                 "annotations, not that of the real programs, so its reaction to load was not "
-                "tested",
+                "tested. To test its scaling, set the usage in the annotations",
                 feature="cpu-usage",
                 of=f"{namespace}/{name}",
             )

@@ -272,12 +272,15 @@ class GoalChecker:
     def _why_not_judged(self, standing: _Standing) -> str:
         goal = standing.goal
         if goal.after > self._now_s and (not standing.is_over or not self._liveness):
-            return f"it begins at {goal.after:g} s, and the run ended at {self._now_s:g} s"
+            return (
+                f"it begins at {goal.after:g} s, and the run ended at {self._now_s:g} s; give an "
+                "earlier `after`, or a longer chaos_s"
+            )
         if isinstance(goal, Always):
             if standing.held_once or standing.is_over:
                 return ""
             return standing.missing or (
-                "goals are checked at whole seconds, and its period contains none"
+                "goals are checked at whole seconds, and its period contains none; make it longer"
             )
         if standing.met_at_s is None and not self._liveness:
             return f"it was not met, which budget='beyond' allows: {standing.missing}"

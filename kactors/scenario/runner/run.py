@@ -538,7 +538,12 @@ class Course:
             for key, warning in coverage.untested.items()
         }
         # After a crash of the cluster, a run cannot go on even if that is accepted.
-        finished = Evidence("end-reached", "no run got to its final checks", is_finished)
+        finished = Evidence(
+            "end-reached",
+            "no run got to its final checks"
+            ": fix the failure that ended the runs, even if it is accepted",
+            is_finished,
+        )
         return attrs.evolve(coverage, untested=untested).requiring(finished)
 
     def _build_outcome(self, wall_s: float) -> Outcome:

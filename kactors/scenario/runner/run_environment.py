@@ -94,7 +94,9 @@ _OVERLOADS_MAX: Final = 6
 _LOGS_MAX: Final = 4
 #: The checks that cannot judge all that comes after their first violation.
 _END_AT_A_VIOLATION: Final = ("linearizability", "end state")
-_NOT_SETTLED: Final = "the checks that need a settled cluster were not made"
+_NOT_SETTLED: Final = (
+    "the checks that need a settled cluster were not made: fix the accepted failure to get them"
+)
 
 
 def beginning_of(seed: int) -> int:
@@ -637,7 +639,10 @@ class RunEnvironment:
             )
         )
         if violation.by in _END_AT_A_VIOLATION and self.accepts(self.violations[-1]):
-            doubt = f"the check of {violation.by} may miss other violations behind an accepted one"
+            doubt = (
+                f"the check of {violation.by} may miss other violations behind an accepted one"
+                ": fix that one to get the full check"
+            )
             self.scene.limits_met.append(Notice("check-incomplete", doubt, check=violation.by))
 
     def object_to_waiting(self, failure: str, waiting: Sequence[Awaited]) -> None:

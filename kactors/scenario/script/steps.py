@@ -75,7 +75,9 @@ class ScriptStep:
     def _check_start(self, attribute: object, value: float) -> None:
         del attribute
         if value < 0:
-            raise InvalidScenario(f"a step begins at {value:g} s: scenario time begins at 0")
+            raise InvalidScenario(
+                f"a step begins at {value:g} s: scenario time begins at 0, so give 0 or more"
+            )
 
     def __repr__(self) -> str:
         return as_call(self)

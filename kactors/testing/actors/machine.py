@@ -193,7 +193,9 @@ class WorldMachine(RuleBasedStateMachine):
             return f"there is no host {name!r}: choose one of {', '.join(self.world.hosts)}"
         is_absent = isinstance(error, NoSuchActorError) and host.machine.incarnation == 1
         is_refused = isinstance(error, UnhandledError | UnreadableError | UnreadableAnswerError)
-        return str(error) if is_absent or is_refused else ""
+        if is_absent or is_refused:
+            return f"{error}; check the actor's name, and that it handles this message"
+        return ""
 
     def _may_crash(self) -> bool:
         return bool(self.up()) and (self.max_down is None or len(self.down()) < self.max_down)

@@ -87,7 +87,8 @@ class Schedule:
         for worker in self.workers:
             if worker.home > self.knobs.members:
                 raise InvalidSchedule(
-                    f"{worker} asks member {worker.home}, there are {self.knobs.members}"
+                    f"{worker} asks member {worker.home}, there are {self.knobs.members}: give it "
+                    "a member that exists"
                 )
         try:
             self.plan.check([CLIENT_HOST, *self.knobs.member_hosts])

@@ -25,6 +25,7 @@ from kactors.testing.evidence import (
     history_decided,
     history_limits,
 )
+from kactors.testing.maelstrom.advice import with_advice
 from kactors.testing.maelstrom.cluster import Cluster
 from kactors.testing.maelstrom.messages import json_text
 from kactors.testing.maelstrom.nemesis import least_nodes
@@ -90,7 +91,12 @@ class MaelstromOutcome(AcceptingOutcome):
             limits=(*self.limits, *history_limits(self.accepted_findings)),
             ended_early=bool(self.new_findings),
             evidence=(
-                Evidence("run-completed", "no run has reached its end", self.is_complete),
+                Evidence(
+                    "run-completed",
+                    "no run has reached its end"
+                    ": fix the failure that ended the runs, even if it is accepted",
+                    self.is_complete,
+                ),
                 Evidence("operation-acknowledged", idle, self.answered > 0),
                 history_decided(self.undecided),
             ),
@@ -121,12 +127,16 @@ class MaelstromOutcome(AcceptingOutcome):
         """The first problem with each signature."""
         violations: dict[str, Notice] = {}
         for problem in self.problems:
-            cause = LAST_WORDS.search(problem)  # in the output of a node that has crashed
-            lines = cause[0].splitlines() if cause else ()  # Rust says why on a second line
-            signature = reduce(refined, map(without_details, lines), without_details(problem))
-            signature = self.signatures.get(problem, signature or "a problem")
+            signature = self.signatures.get(problem, _signature_of(problem))
             add_by_signature(violations, signature, problem)
         return violations
+
+
+def _signature_of(problem: str) -> str:
+    """Return the signature of a problem whose checker has given none."""
+    cause = LAST_WORDS.search(problem)  # in the output of a node that has crashed
+    lines = cause[0].splitlines() if cause else ()  # Rust says why on a second line
+    return reduce(refined, map(without_details, lines), without_details(problem)) or "a problem"
 
 
 def _untested_faults(settings: Settings, started: int) -> dict[str, Notice]:
@@ -260,9 +270,15 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         share = 1000 * answered // asked / 1000  # rounded down, so that it never shows as enough
         text = f"available for {share:.1%} of the requests, less than {settings.availability:.1%}"
         problems.append(Notice("availability-too-low", text))
+    signatures |= finding.signatures
+    for problem in problems:
+        signatures[with_advice(problem)] = signatures.get(problem, _signature_of(problem))
+    problems = [with_advice(problem) for problem in problems]
     unread = [
         Notice(
-            "node-not-checked", f"the final reads of {node} failed, so its state was not checked"
+            "node-not-checked",
+            f"the final reads of {node} failed, so its state was not checked"
+            ": look in its log for the reason",
         )
         for node in sorted(cluster.clients.unread_nodes)
         if not cluster.ended_early
@@ -284,7 +300,7 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         real_time=cluster.real_time,
         faults=faults,
         limits=(*cluster.world.simulation.limits_met, *unread),
-        signatures=signatures | finding.signatures,
+        signatures=signatures,
         undecided=finding.undecided,
         is_complete=not cluster.ended_early,
     )

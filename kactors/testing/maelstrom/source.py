@@ -93,5 +93,7 @@ def find_program(program: str) -> str:
         return str(path.parent.resolve() / path.name)  # a virtual environment's Python is a link
     command = shutil.which(program) if path.name == program else None
     if command is None:
-        raise NoProgram(f"there is no program {program!r}")
+        raise NoProgram(
+            f"there is no program {program!r}: give the path of a file, or a command on the PATH"
+        )
     return command

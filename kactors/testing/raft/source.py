@@ -114,6 +114,7 @@ class RaftSource(SubjectSource):
                     if runner.is_late():
                         text = (
                             f"the time limit ended the first checks after {done} of {len(checks)}"
+                            ": raise --max-time"
                         )
                         runner.skipped.append(Notice("cut-off", text))
                         return

@@ -174,7 +174,10 @@ class Run:
             failures.append(self._with_cause(failure))
         # The world only logs this, and nobody sees the log of a run in a forked process.
         for host, reason in self._world.given_up:
-            text = f"{host} went down, because its supervisor has given up:\n    {reason}"
+            text = (
+                f"{host} went down, because its supervisor has given up; fix the actor's error, "
+                f"or allow more restarts:\n    {reason}"
+            )
             untested += (Notice("supervisor-gave-up", text, host=host),)
         missed = len(self._struck) < len(self._aims)
         before = events[: self._events_before_check]

@@ -342,6 +342,7 @@ class Sweep:
         unreached = (
             "the workload had no success even without faults: "
             f"it failed with {listed(self._unreached)}"
+            ". Check its addresses, and that the setup starts the services"
         )
         # A function cannot get a real process, and may have taken the refusal for a fault.
         warnings = self._warnings.values()
@@ -374,7 +375,10 @@ class Sweep:
         named = {warning.fields["host"] for warning in self._left_out}
         for host in self._targets.victims:
             if aims and host not in struck and host not in named:
-                text = f"{host} had no part in the workload that a fault fits, and so got none"
+                text = (
+                    f"{host} had no part in the workload that a fault fits, and so got none"
+                    ": let the workload use it, or leave it out of `hosts`"
+                )
                 yield Notice("host-without-fault", text, host=host)
         for host in sorted({point.host for point in self._points}.difference(self._targets.hosts)):
             text = f"the points of {host} got no fault: add all hosts in the setup"
@@ -432,7 +436,8 @@ def _servers_left_out(outcome: Outcome, targets: Targets) -> Iterator[Notice]:
             refused.add(host)
             text = (
                 f"each connection from {caller} to {target} was refused even without faults, so "
-                f"the work that needs it got no fault; {reason}"
+                f"the work that needs it got no fault; {reason}. Check the address, and that the "
+                "server listens"
             )
             yield Notice("host-without-fault", text, host=host, caller=caller, port=port)
     for host in outcome.unused_servers:
@@ -440,6 +445,7 @@ def _servers_left_out(outcome: Outcome, targets: Targets) -> Iterator[Notice]:
             text = (
                 f"{host} had no part in the workload: it listens, but nobody has dealt with it "
                 "between the setup and the check"
+                ". Let the workload use it, or leave it out of `hosts`"
             )
             yield Notice("host-without-fault", text, host=host)
 
@@ -454,5 +460,8 @@ def _late_work_untested(problem: Notice, test: Test) -> Notice:
 
 def check_evidence(*, was_made: bool) -> Evidence:
     """Return the evidence that a run with a fault has got as far as its check."""
-    lack = "no run with a fault was checked, because the workload gave up or failed"
+    lack = (
+        "no run with a fault was checked, because the workload gave up or failed"
+        ": let it retry, or catch the errors that faults cause"
+    )
     return Evidence("check-made", lack, was_made)

@@ -99,6 +99,8 @@ class Test:
             finally:  # any error may be the result of that need
                 self.require_no_further_process(world)
             if isinstance(error, SystemExit):
-                raise KactorsError(f"the setup has exited, with {origin_of(error)}") from error
+                raise KactorsError(
+                    f"the setup has exited, with {origin_of(error)}: let it return instead"
+                ) from error
             raise
         return world

@@ -34,7 +34,11 @@ def test_one_answer_is_enough():
         ({"facts": {"requests": 0, "answered": 0}}, "made no request"),
         ({"facts": {"requests": 1, "answered": 0}}, "no request was answered"),
         ({"undecided": 1}, "too hard"),
-        ({"is_complete": False}, "no run has reached its end"),
+        (
+            {"is_complete": False},
+            "no run has reached its end"
+            ": fix the failure that ended the runs, even if it is accepted",
+        ),
     ],
 )
 def test_missing_evidence_is_no_pass(change, reason):

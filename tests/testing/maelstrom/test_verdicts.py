@@ -194,7 +194,10 @@ def test_a_node_that_cannot_be_read_in_the_end_is_named(tmp_path: Path) -> None:
     outcome = outcome_of(tmp_path, "g-counter", code, node_count=2, concurrency=2, rate=0.0)
 
     assert outcome.problems == ()
-    assert outcome.limits == ("the final reads of n1 failed, so its state was not checked",)
+    assert outcome.limits == (
+        "the final reads of n1 failed, so its state was not checked"
+        ": look in its log for the reason",
+    )
 
 
 @pytest.mark.reports("protocol-violated")
@@ -222,7 +225,10 @@ def test_a_run_that_cannot_go_on_after_an_accepted_failure_is_no_pass(tmp_path):
     outcome = outcome_of(tmp_path, "echo", "answer = None", accepted=("node-not-ready",))
 
     assert outcome.new_findings == []
-    assert judge(outcome.coverage).reason == "no run has reached its end"
+    assert (
+        judge(outcome.coverage).reason == "no run has reached its end"
+        ": fix the failure that ended the runs, even if it is accepted"
+    )
 
 
 @pytest.mark.reports("availability-too-low")

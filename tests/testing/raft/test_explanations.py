@@ -167,7 +167,10 @@ def test_a_failure_that_does_not_repeat_is_reported_as_such() -> None:
 def test_a_cluster_that_commits_nothing_does_not_pass_for_safe() -> None:
     status, body = hunted(Uncounted, "--only", "safety", "--members", "3", "--runs", "2")
 
-    assert (status, body["inconclusive"]) == (3, "no write was ever committed")
+    assert (status, body["inconclusive"]) == (
+        3,
+        "no write was ever committed: check that a leader is elected, and that it accepts commands",
+    )
 
 
 @pytest.mark.slow

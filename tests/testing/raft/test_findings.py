@@ -142,7 +142,10 @@ def test_each_run_and_each_first_check_has_to_end_and_be_decided(passed):
 def test_a_hunt_needs_one_committed_write(passed):
     idle = attrs.evolve(passed, acknowledged=0)
 
-    assert verdict_of(idle).reason == "no write was ever committed"
+    assert (
+        verdict_of(idle).reason == "no write was ever committed"
+        ": check that a leader is elected, and that it accepts commands"
+    )
     assert verdict_of(idle, attrs.evolve(passed, acknowledged=1)).verdict == "held"
 
 

@@ -140,4 +140,7 @@ def test_a_workload_without_success_is_told_why_it_was_refused(program, port, re
     search = begun({"web": [program]}, lambda: call(("web", port)))
 
     lack = Caller().judge(search.coverage()).reason
-    assert lack.endswith(f"it failed with web:{port} (connection refused: {reason})")
+    assert lack.endswith(
+        f"it failed with web:{port} (connection refused: {reason})"
+        ". Check its addresses, and that the setup starts the services"
+    )

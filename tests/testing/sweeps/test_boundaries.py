@@ -97,7 +97,7 @@ def test_a_client_waits_for_the_dead_once_it_is_silent_for_longer_than_a_stall(n
         Mock(closed=False, peer=Mock(sending=False))
     ]
 
-    assert Run._waits_for_the_dead(run) == waits
+    assert Run._waits_on_dead_connection(run) == waits
 
 
 @pytest.mark.parametrize(("is_wanted", "events"), [(True, POINTS[1:]), (False, ())])

@@ -74,7 +74,14 @@ def hunt_evidence(tested: Implementation, acceptance: Acceptance, writes: float)
         is_accepted = acceptance.accepts(summary)
         evidence.append(Evidence("calibration-passed", lack, is_accepted, in_every_run=True))
     # A cluster that does nothing is safe, and its liveness may have been left out.
-    evidence.append(Evidence("operation-acknowledged", "no write was ever committed", writes > 0))
+    evidence.append(
+        Evidence(
+            "operation-acknowledged",
+            "no write was ever committed"
+            ": check that a leader is elected, and that it accepts commands",
+            writes > 0,
+        )
+    )
     return evidence
 
 
@@ -163,5 +170,8 @@ def untested_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) 
     if working_sizes(implementation, sizes) == sizes:
         return []
     name = implementation.name
-    text = f"{name} does not work as a cluster of one member, so only larger clusters are tested"
+    text = (
+        f"{name} does not work as a cluster of one member, so only larger clusters are tested"
+        ": let a member without peers elect itself, or leave this size out with --members"
+    )
     return [Notice("single-member-not-tested", text)]

@@ -114,7 +114,9 @@ class Tenures:
         if is_deposed and not hears_in_time(world) and Trait.PROMPT not in world.rulebook.traits:
             world.check_logs()
             text = "with heartbeats as rare as elections, no leader lasted until all had caught up"
-            warning = f"the liveness of some runs was not checked: {text}"
+            warning = (
+                f"the liveness of some runs was not checked: {text}; send heartbeats more often"
+            )
             world.warn(Notice("liveness-not-checked", warning))
             raise Ignored(Violation.of(goal, text, 0))
 

@@ -336,7 +336,9 @@ class Life:
             world.note(self._member.member, "answer", f"does not handle {text}")
             # Without the message, which differs from run to run.
             kind = f"{type(error).__name__} in {location_of(error)}"
-            warning = f"a member went on after an unhandled {kind}"
+            warning = (
+                f"a member went on after an unhandled {kind}: fix it, or catch it if it is expected"
+            )
             if warning not in world.errors:
                 world.errors[Notice("member-exception", warning, **exception_fields(error))] = text
 

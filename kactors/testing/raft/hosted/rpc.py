@@ -30,7 +30,9 @@ class _Copy(pickle.Pickler):
         try:
             self.dump(value)
         except Exception as error:
-            raise BadGlue(f"rpc() cannot carry {value!r}: {error}") from error
+            raise BadGlue(
+                f"rpc() cannot carry {value!r}: {error}; pass only values that can be pickled"
+            ) from error
         self.data = file.getvalue()
 
     def persistent_id(self, obj: Any) -> int | None:

@@ -86,7 +86,10 @@ class Watch:
         except (Exception, _Blocked) as error:  # noqa: BLE001 - it may be missing for a moment
             if self._world.now_ns - self._read_ns > self._world.timeout_ns:
                 why = "it waits for a lock" if isinstance(error, _Blocked) else located(error)
-                text = f"at times a member's state could not be read: {why}"
+                text = (
+                    f"at times a member's state could not be read: {why}"
+                    "; let STATE point to values that can always be read"
+                )
                 self._world.warn(Notice("state-unreadable", text))
             return
         finally:

@@ -43,6 +43,7 @@ _STEP_SECONDS_MAX: Final = 5.0
 _WRITTEN_IN_C: Final = (
     "power failures spared the files that SQLite, mmap or other code in C had written, so a "
     "missing sync of these was not tested"
+    ": to test it, write them with Python's own file functions"
 )
 _OUT_OF_STEPS: Final = (
     f"the members have made {_STEPS_MAX:,} steps with messages or {_IDLE_FACTOR * _STEPS_MAX:,} in "
@@ -58,7 +59,7 @@ def reason_of(error: BaseException) -> str:
 
 def did_without(reason: str) -> Notice:
     """Return the warning about a call that cannot be simulated, and that was not needed."""
-    text = f"the members did without a call: {reason}"
+    text = f"the members did without a call: {reason}. If they do not need it, accept this warning"
     # Without the numbers of lines, but with the dotted name of the call.
     return Notice("call-refused", text, call=without_details(reason.replace(".", " ")))
 

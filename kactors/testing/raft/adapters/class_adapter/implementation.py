@@ -124,6 +124,7 @@ class ClassRaft(Adapter):
             f"{guess}, because its parameter is named {parameter!r}, but no experiment with "
             f"{self.name} has confirmed that; 'now' stands for the time, and 'elapsed' for the "
             "time since the last call"
+            ". If the guess is wrong, rename the parameter"
         )
         self.limits.append(Notice("tick-guessed", text))
         return guess
@@ -170,7 +171,10 @@ class ClassRaft(Adapter):
         except Exception as raised:  # noqa: BLE001 - the method may mean something else
             self.has_reads, problem = False, f"{type(raised).__name__}: {raised}"
         if not self.has_reads:
-            text = f"the reads of {self.name} were not tested: {problem}"
+            text = (
+                f"the reads of {self.name} were not tested: {problem}. To test them, let the "
+                "leader answer a read with the last index or command that it has applied"
+            )
             self.limits.append(Notice("answers-not-checked", text, request="read"))
             return
         self.capabilities = frozenset({Capability.READS})
