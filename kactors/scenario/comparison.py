@@ -419,8 +419,8 @@ def compare(
         all_differences += differences(our_end, their_end, kinds)
     elif not all_differences:
         raise InvalidScenario(
-            f"both runs fail before their end: {ours.violations[0].text}"
-            ". Make the scenario pass with `kactors run` first"
+            f"both runs fail before their end: {ours.violations[0].text}. "
+            "Make the scenario pass with `kactors run` first"
         )
     return Comparison(scenario.name, seed, replaced, theirs, ours, tuple(all_differences))
 

@@ -66,8 +66,8 @@ def manifests(
     if not any(chart_at(Path(path)) for path in paths):
         if files or settings:
             raise InvalidScenario(
-                "values are given, but none of the paths is a Helm chart"
-                ": give the chart's folder, or leave the values out"
+                "values are given, but none of the paths is a Helm chart: "
+                "give the chart's folder, or leave the values out"
             )
         if namespace:
             text = f"the namespace {namespace} applies only to charts: set it in each manifest"

@@ -41,8 +41,8 @@ class Repetition:
             return cls(loaded, loaded.seed or 0)
         if not source.strip().startswith("kactors-") and Path(source).suffix:
             raise UnknownToken(
-                f"there is no file {source!r}, and it is not a replay token"
-                ": give the file or the token that the failed run has printed"
+                f"there is no file {source!r}, and it is not a replay token: "
+                "give the file or the token that the failed run has printed"
             )
         token = Token.parse(source)
         loaded = _load_by_name(folder, token.scenario, images)

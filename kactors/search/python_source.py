@@ -61,8 +61,8 @@ class PythonSource(SubjectSource):
             raise CannotLoad(f"{label}() creates no subject: {with_callers(problem)}") from problem
         if not isinstance(subject, Subject):
             raise CannotLoad(
-                f"{label} is not a subclass of kactors.testing.Subject"
-                ": name a class that inherits from it"
+                f"{label} is not a subclass of kactors.testing.Subject: "
+                "name a class that inherits from it"
             )
         return cls(make, faults, parsed.place, name)
 

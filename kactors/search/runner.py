@@ -192,8 +192,8 @@ class Runner(Limits):
             line = self._lines.get(name)
             place = f" (in {line})" if line else ""
             text = (
-                f"the time limit cut off {name} after {wall_s:.0f} s{place}"
-                ": look for an endless loop, or raise the limit"
+                f"the time limit cut off {name} after {wall_s:.0f} s{place}: "
+                "look for an endless loop, or raise the limit"
             )
             if run.subject in self._longest_s or wall_s > _FIRST_RUN_S:
                 self.cut_off.append(Notice("cut-off", text))
@@ -397,8 +397,8 @@ class Runner(Limits):
         warnings = [*self.skipped, *self.cut_off]
         if runs := listed((group.run_name(number) for group, number in self.lost), 3):
             text = (
-                f"these runs are missing, because their process died: {runs}"
-                ". Repeat one of them alone to see why, or use fewer workers if memory is short"
+                f"these runs are missing, because their process died: {runs}. "
+                "Repeat one of them alone to see why, or use fewer workers if memory is short"
             )
             warnings.append(Notice("runs-lost", text))
         return warnings
@@ -407,8 +407,8 @@ class Runner(Limits):
         """Return a warning if the time limit has left fewer runs than were wanted."""
         if self.out_of_time and runs < (self.wanted or 0):
             text = (
-                f"the time limit ended the search after {runs:,} of {self.wanted:,} runs"
-                ": raise the limit, or ask for fewer runs"
+                f"the time limit ended the search after {runs:,} of {self.wanted:,} runs: "
+                "raise the limit, or ask for fewer runs"
             )
             return (Notice("runs-left", text),)
         return ()

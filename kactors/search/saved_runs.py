@@ -83,8 +83,8 @@ def replay_saved(
     earlier = saved.fields.get("signature")
     if campaign.new_failures and earlier and not subject.has_failure(outcome, str(earlier)):
         text = (
-            f"this failure differs from the saved one, which was: {earlier}"
-            ". If the code has changed, the saved failure may be fixed: look at the new one"
+            f"this failure differs from the saved one, which was: {earlier}. "
+            "If the code has changed, the saved failure may be fixed: look at the new one"
         )
         warnings.append(Notice("other-failure", text))
     explanation = Explanation("\n".join(campaign.findings))

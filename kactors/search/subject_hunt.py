@@ -246,8 +246,8 @@ def _coverage_of_hunt(campaign: Campaign, coverage: Coverage) -> Coverage:
     # Only the subject knows whether a violation ends its run, so this is no lack of evidence.
     if coverage.ended_early and not campaign.new_failures:
         text = (
-            "every run had an accepted violation, so what comes after it may be untested"
-            ": fix that violation to test the rest"
+            "every run had an accepted violation, so what comes after it may be untested: "
+            "fix that violation to test the rest"
         )
         warning = Notice("check-incomplete", text, check="after-accepted")
         coverage = attrs.evolve(coverage, limits=(*coverage.limits, warning))

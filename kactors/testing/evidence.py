@@ -38,8 +38,8 @@ def history_limits(accepted: Iterable[Notice]) -> list[Notice]:
     if not checks & {"linearizable", "not-linearizable", "isolation-anomaly"}:
         return []
     text = (
-        "a history with an accepted violation cannot be checked in full, so it may have others"
-        ": fix the accepted one to get the full check"
+        "a history with an accepted violation cannot be checked in full, so it may have others: "
+        "fix the accepted one to get the full check"
     )
     return [Notice("history-partly-checked", text)]
 

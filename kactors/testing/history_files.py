@@ -189,8 +189,8 @@ class HistoryCheck:
         evidence = [
             Evidence(
                 "history-decided",
-                "the history was not decided"
-                ": raise --max-steps or --max-time, or check a shorter history",
+                "the history was not decided: "
+                "raise --max-steps or --max-time, or check a shorter history",
                 answer.is_decided,
             ),
             Evidence(

@@ -482,12 +482,12 @@ def test_the_json_says_which_evidence_is_missing(tmp_path: Path) -> None:
     refused = run(tmp_path, text(REFUSED), "--json=-")
 
     assert (
-        json.loads(undecided.stdout)["inconclusive"] == "the history was not decided"
-        ": raise --max-steps or --max-time, or check a shorter history"
+        json.loads(undecided.stdout)["inconclusive"] == "the history was not decided: "
+        "raise --max-steps or --max-time, or check a shorter history"
     )
     assert (
-        json.loads(refused.stdout)["inconclusive"] == "no operation was carried out"
-        ": record a history in which some operations succeed"
+        json.loads(refused.stdout)["inconclusive"] == "no operation was carried out: "
+        "record a history in which some operations succeed"
     )
 
 

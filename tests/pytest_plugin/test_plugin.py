@@ -354,8 +354,10 @@ def test_a_test_that_tested_nothing_is_inconclusive_and_an_untested_part_is_a_wa
     assert result.ret == 3
     result.stdout.fnmatch_lines(
         [
-            "INCONCLUSIVE: the program under test never did anything: check its command, and read "
-            "its output with --logs",
+            (
+                "INCONCLUSIVE: the program under test never did anything: check its command, and "
+                "read its output with --logs"
+            ),
             "*did you mean `web`? *",
         ]
     )

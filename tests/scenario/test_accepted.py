@@ -96,8 +96,8 @@ def test_a_workload_that_never_comes_up_hides_no_other_and_allows_no_pass():
     (finding,) = judgement("not-settled:*/db").findings
     assert finding.id.endswith("default/web")
     assert (
-        judgement("not-settled").reason == "no run got to its final checks"
-        ": fix the failure that ended the runs, even if it is accepted"
+        judgement("not-settled").reason == "no run got to its final checks: "
+        "fix the failure that ended the runs, even if it is accepted"
     )
 
 

@@ -217,8 +217,10 @@ def misspelt():
         "no call of `wbe` was served: no Service `wbe`; did you mean `web`?",
         "the client `idle` recorded no operation",
         "Bounce('n1') never started: it begins at 90 s, but the faults end at 8 s",
-        "Bounce('m1') never started: its trigger When(Sent(tag='no.such.tag')) never occurred"
-        "; choose another, or a fixed time",
+        (
+            "Bounce('m1') never started: its trigger When(Sent(tag='no.such.tag')) never occurred; "
+            "choose another, or a fixed time"
+        ),
         "when no host was @pod:default/app=wbe; did you mean `app=web`?",
         "never started: no running pod matched `default/app=wbe`; did you mean `app=web`?",
         "and `default/app=web`; only containers with --images send any to each other",
@@ -253,8 +255,10 @@ def test_a_goal_that_watched_nothing_is_not_judged(misspelt):
         ),
         (
             {"programs": [lambda: None]},
-            "the program under test never did anything"
-            ": check its command, and read its output with --logs",
+            (
+                "the program under test never did anything: "
+                "check its command, and read its output with --logs"
+            ),
         ),
     ],
 )

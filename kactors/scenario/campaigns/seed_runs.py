@@ -165,8 +165,8 @@ def of_file(outcome: Outcome, loaded: LoadedScenario) -> Outcome:
         outcome = attrs.evolve(outcome, replay=str(token))
     if outcome.verdict == "held" and _only_starts(loaded.scenario, outcome):
         text = (
-            "the scenario has no goal, fault or step, so it shows only that its workload starts"
-            ": add `goals`, `faults` or a `script`"
+            "the scenario has no goal, fault or step, so it shows only that its workload starts: "
+            "add `goals`, `faults` or a `script`"
         )
         outcome = outcome.with_warnings(
             [Notice("scenario-empty", text, scenario=loaded.scenario.name)]

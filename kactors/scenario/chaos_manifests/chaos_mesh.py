@@ -89,8 +89,8 @@ def network_chaos(
         raise InvalidManifest(f"direction is {direction!r}: give to, from or both")
     if action not in {"partition", "bandwidth", "netem", *_NETEM[:-1]}:
         raise InvalidManifest(
-            f"there is no action {action!r} of NetworkChaos"
-            ": give partition, bandwidth, netem, delay, loss, duplicate or corrupt"
+            f"there is no action {action!r} of NetworkChaos: "
+            "give partition, bandwidth, netem, delay, loss, duplicate or corrupt"
         )
     if spec.get("externalTargets") and targets is None:
         raise NoCounterpart("externalTargets: there is nothing outside of the cluster")
@@ -187,8 +187,8 @@ def pod_chaos(
     action = spec.get("action")
     if action not in {"pod-kill", "pod-failure", "container-kill"}:
         raise InvalidManifest(
-            f"there is no action {action!r} of PodChaos"
-            ": give pod-kill, pod-failure or container-kill"
+            f"there is no action {action!r} of PodChaos: "
+            "give pod-kill, pod-failure or container-kill"
         )
     containers = [str(name) for name in spec.get("containerNames") or ()]
     if action == "container-kill" and not containers:

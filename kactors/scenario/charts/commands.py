@@ -150,8 +150,8 @@ def _run(
         # On an overloaded machine, helm may give up on this process after 32 s of real time.
         if re.search(r'Get ".*(context deadline|Client\.Timeout) exceeded', str(problem)):
             raise RenderingLost(
-                f"`helm {command[1]}` did not render {chart}: kactors answered it too late"
-                "; try again when the machine is less busy"
+                f"`helm {command[1]}` did not render {chart}: kactors answered it too late; "
+                "try again when the machine is less busy"
             ) from None
         redactor = _redactor_of(chart, options.settings, texts)
         redactor.add([*options.installed, *(obj for call in api.lookups for obj in call.objects)])

@@ -103,8 +103,8 @@ def _template(chart: Path, options: ChartOptions) -> Source:
         except RenderingRefused:
             raise problem from None
         text = (
-            f"{_WITHOUT_CLUSTER}, since it fails in a new cluster: {reason_of(problem)}"
-            ". If the chart needs an existing object, check that your cluster has it"
+            f"{_WITHOUT_CLUSTER}, since it fails in a new cluster: {reason_of(problem)}. "
+            "If the chart needs an existing object, check that your cluster has it"
         )
         return _with_warning(parse_rendering(output, chart), Notice("empty-lookup", text))
 
@@ -133,8 +133,8 @@ def _upgrade(chart: Path, options: ChartOptions, installation: Source) -> Source
         return render(RenderingApi(options, map(type_of, first_revision.objects)))
     except RenderingRefused:  # its message may quote a whole Secret
         text = (
-            "the upgrade was rendered with the revision 1, since helm refuses one of its objects"
-            ": run `helm upgrade --dry-run` to see which"
+            "the upgrade was rendered with the revision 1, since helm refuses one of its objects: "
+            "run `helm upgrade --dry-run` to see which"
         )
         return _with_warning(first_revision, Notice("upgrade-not-rendered", text, reason="invalid"))
 
@@ -157,8 +157,8 @@ def _source_of(output: bytes, chart: Path, options: ChartOptions, api: Rendering
 
 def _warning_about(call: Lookup) -> Notice:
     text = (
-        f"the chart looks up {call}, and may render differently in your cluster"
-        ": check what it does if that object exists, or set the value that it looks for"
+        f"the chart looks up {call}, and may render differently in your cluster: "
+        "check what it does if that object exists, or set the value that it looks for"
     )
     return Notice("chart-lookup", text, kind=call.kind, namespace=call.namespace, name=call.name)
 

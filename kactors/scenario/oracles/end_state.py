@@ -24,8 +24,8 @@ _NEXT_POD_S: Final = 120
 _SHOWN_MAX: Final = 3
 _NOT_COMPARED: Final = (
     "the end state was not compared with that of a run without faults, because one of the two did "
-    "not settle, or they carried out different steps"
-    ": check that the scenario passes without faults, or give it more converge_s"
+    "not settle, or they carried out different steps: "
+    "check that the scenario passes without faults, or give it more converge_s"
 )
 
 

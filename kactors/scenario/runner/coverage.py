@@ -100,15 +100,15 @@ def _evidence(
     """Yield what a run needs for a pass besides its faults and goals."""
     if programs:
         lack = (
-            "the program under test never did anything"
-            ": check its command, and read its output with --logs"
+            "the program under test never did anything: "
+            "check its command, and read its output with --logs"
         )
         yield Evidence("program-worked", lack, len(silent) < len(programs))
     images = environment.images
     if images.are_given and images.simulated and any(images.given):
         lack = (
-            "all containers were simulated: no pod used any of the images"
-            ". Check that the images' names match those in the manifests"
+            "all containers were simulated: no pod used any of the images. "
+            "Check that the images' names match those in the manifests"
         )
         yield Evidence("image-used", lack, any(map(images.given.find, environment.known.images)))
     histories = (history for group in environment.histories.values() for history in group)
@@ -224,14 +224,14 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
             yield key, Notice("step-unmatched", text, step=step.summary)
         elif warning := environment.admin.ignored_fields.get(repr(step)):
             text = (
-                f"{subject} has an {warning}, which the API server has ignored"
-                ": correct its name, or remove it"
+                f"{subject} has an {warning}, which the API server has ignored: "
+                "correct its name, or remove it"
             )
             yield key, Notice("ignored-input", text, input="field", of=step.summary)
         elif record is None:
             text = (
-                f"{subject} had not finished at the end of the run"
-                ": start it earlier, or give a longer chaos_s"
+                f"{subject} had not finished at the end of the run: "
+                "start it earlier, or give a longer chaos_s"
             )
             yield key, Notice("step-unfinished", text, step=step.summary)
         elif record.may_fail and step.is_not_found(record.problem):
@@ -249,8 +249,8 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
 def _untested_programs(environment: RunEnvironment, silent: Sequence[str]) -> Untested:
     for host in silent:
         text = (
-            f"the program `{host}` never made or received a connection"
-            ": check its command, and read its output with --logs"
+            f"the program `{host}` never made or received a connection: "
+            "check its command, and read its output with --logs"
         )
         yield host, Notice("program-idle", text, program=host)
     for program in environment.scenario.programs:
@@ -291,8 +291,8 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
         if not any(map(_has_succeeded, operations)):
             problem = "only refused or unanswered operations" if operations else "no operation"
             text = (
-                f"the client `{name}` recorded {problem}, so its history was not checked"
-                ": check the address that it uses, and that it records its operations"
+                f"the client `{name}` recorded {problem}, so its history was not checked: "
+                "check the address that it uses, and that it records its operations"
             )
             yield f"client {name}", Notice("nothing-served", text, client=name)
 
@@ -358,8 +358,8 @@ def _input_of_closed_gates(environment: RunEnvironment) -> Iterator[Notice]:
     ignored = (use for obj in manifests for use in gated_input(obj))
     for subject, gate in dict.fromkeys(ignored):
         text = (
-            f"{subject} was ignored, because the feature gate {gate} is off, as it is by default"
-            ": remove it, or test it on a real cluster with that gate"
+            f"{subject} was ignored, because the feature gate {gate} is off, as it is by default: "
+            "remove it, or test it on a real cluster with that gate"
         )
         yield Notice("ignored-input", text, input=subject)
 
@@ -380,8 +380,8 @@ def _fields_of_later_releases(environment: RunEnvironment) -> Iterator[Notice]:
             yield Notice(
                 "field-of-later-release",
                 f"{path} of {resource} works here, but Kubernetes has it only from 1.{since} on, "
-                f"so what 1.{minor} does without it was not tested"
-                ": remove the field, or choose a later release",
+                f"so what 1.{minor} does without it was not tested: "
+                "remove the field, or choose a later release",
                 field=f"{resource}/{path}",
             )
 

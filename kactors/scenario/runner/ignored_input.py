@@ -113,8 +113,8 @@ def _unsafe_sysctls(environment: RunEnvironment) -> Iterator[Notice]:
         Notice(
             "unsafe-sysctl",
             f"{title} sets the unsafe sysctl {sysctl['name']}; a real kubelet rejects such "
-            "a pod with SysctlForbidden, unless its allowedUnsafeSysctls include that name"
-            ". Allow it on your nodes, or remove it",
+            "a pod with SysctlForbidden, unless its allowedUnsafeSysctls include that name. "
+            "Allow it on your nodes, or remove it",
             workload=title,
             sysctl=sysctl["name"],
         )

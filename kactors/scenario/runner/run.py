@@ -540,8 +540,8 @@ class Course:
         # After a crash of the cluster, a run cannot go on even if that is accepted.
         finished = Evidence(
             "end-reached",
-            "no run got to its final checks"
-            ": fix the failure that ended the runs, even if it is accepted",
+            "no run got to its final checks: "
+            "fix the failure that ended the runs, even if it is accepted",
             is_finished,
         )
         return attrs.evolve(coverage, untested=untested).requiring(finished)

@@ -640,8 +640,8 @@ class RunEnvironment:
         )
         if violation.by in _END_AT_A_VIOLATION and self.accepts(self.violations[-1]):
             doubt = (
-                f"the check of {violation.by} may miss other violations behind an accepted one"
-                ": fix that one to get the full check"
+                f"the check of {violation.by} may miss other violations behind an accepted one: "
+                "fix that one to get the full check"
             )
             self.scene.limits_met.append(Notice("check-incomplete", doubt, check=violation.by))
 

@@ -93,8 +93,8 @@ class MaelstromOutcome(AcceptingOutcome):
             evidence=(
                 Evidence(
                     "run-completed",
-                    "no run has reached its end"
-                    ": fix the failure that ended the runs, even if it is accepted",
+                    "no run has reached its end: "
+                    "fix the failure that ended the runs, even if it is accepted",
                     self.is_complete,
                 ),
                 Evidence("operation-acknowledged", idle, self.answered > 0),
@@ -277,8 +277,8 @@ def run_test(settings: Settings) -> MaelstromOutcome:
     unread = [
         Notice(
             "node-not-checked",
-            f"the final reads of {node} failed, so its state was not checked"
-            ": look in its log for the reason",
+            f"the final reads of {node} failed, so its state was not checked: "
+            "look in its log for the reason",
         )
         for node in sorted(cluster.clients.unread_nodes)
         if not cluster.ended_early

@@ -113,8 +113,8 @@ class RaftSource(SubjectSource):
                 for done, check in enumerate(checks):
                     if runner.is_late():
                         text = (
-                            f"the time limit ended the first checks after {done} of {len(checks)}"
-                            ": raise --max-time"
+                            f"the time limit ended the first checks after {done} of {len(checks)}: "
+                            "raise --max-time"
                         )
                         runner.skipped.append(Notice("cut-off", text))
                         return

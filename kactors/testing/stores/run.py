@@ -116,8 +116,8 @@ class StoreOutcome(AcceptingOutcome):
         has_failed, untested = bool(self.new_findings), {}
         for name in () if has_failed else self.untested:
             text = (
-                f"the operation {name} never succeeded, so it was not tested"
-                ": check the client's method, or make more runs"
+                f"the operation {name} never succeeded, so it was not tested: "
+                "check the client's method, or make more runs"
             )
             untested[name] = Notice("operation-not-tested", text, operation=name)
         has_written = self.acknowledged > 0
@@ -178,8 +178,8 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         for step in schedule.steps:
             if step.operation not in store.operations or {step.member, step.ask} - {*store.members}:
                 raise StoreError(
-                    f"the store lacks the operation or a member of the step {step}"
-                    ": replay it with the store that it was saved for"
+                    f"the store lacks the operation or a member of the step {step}: "
+                    "replay it with the store that it was saved for"
                 )
         if isclass(store.client) and schedule.workload not in offered_workloads(dir(store.client)):
             needed = " and ".join(WORKLOADS[schedule.workload])
@@ -276,15 +276,15 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             if self.store.faults != FAULTS and not possible_faults(self.store, name):
                 size = len(self.store.members)
                 text = (
-                    f"the fault {name} needs more members than {size}, so it was not tested"
-                    ": add members, or remove it from `faults`"
+                    f"the fault {name} needs more members than {size}, so it was not tested: "
+                    "add members, or remove it from `faults`"
                 )
                 yield Notice("fault-impossible", text, fault=name)
         for workload, needed in WORKLOADS.items():
             if (missing := set(needed) - methods) and missing != set(needed):
                 text = (
-                    f"the client has no method {min(missing)}, so {workload} cannot be tested"
-                    ": add that method"
+                    f"the client has no method {min(missing)}, so {workload} cannot be tested: "
+                    "add that method"
                 )
                 yield Notice("operation-not-tested", text, operation=min(missing))
 

@@ -341,8 +341,8 @@ class Sweep:
         """Return the evidence that the workload does what it would do on real machines."""
         unreached = (
             "the workload had no success even without faults: "
-            f"it failed with {listed(self._unreached)}"
-            ". Check its addresses, and that the setup starts the services"
+            f"it failed with {listed(self._unreached)}. "
+            "Check its addresses, and that the setup starts the services"
         )
         # A function cannot get a real process, and may have taken the refusal for a fault.
         warnings = self._warnings.values()
@@ -376,8 +376,8 @@ class Sweep:
         for host in self._targets.victims:
             if aims and host not in struck and host not in named:
                 text = (
-                    f"{host} had no part in the workload that a fault fits, and so got none"
-                    ": let the workload use it, or leave it out of `hosts`"
+                    f"{host} had no part in the workload that a fault fits, and so got none: "
+                    "let the workload use it, or leave it out of `hosts`"
                 )
                 yield Notice("host-without-fault", text, host=host)
         for host in sorted({point.host for point in self._points}.difference(self._targets.hosts)):
@@ -444,8 +444,8 @@ def _servers_left_out(outcome: Outcome, targets: Targets) -> Iterator[Notice]:
         if host in targets.victims and host not in refused:
             text = (
                 f"{host} had no part in the workload: it listens, but nobody has dealt with it "
-                "between the setup and the check"
-                ". Let the workload use it, or leave it out of `hosts`"
+                "between the setup and the check. "
+                "Let the workload use it, or leave it out of `hosts`"
             )
             yield Notice("host-without-fault", text, host=host)
 
@@ -461,7 +461,7 @@ def _late_work_untested(problem: Notice, test: Test) -> Notice:
 def check_evidence(*, was_made: bool) -> Evidence:
     """Return the evidence that a run with a fault has got as far as its check."""
     lack = (
-        "no run with a fault was checked, because the workload gave up or failed"
-        ": let it retry, or catch the errors that faults cause"
+        "no run with a fault was checked, because the workload gave up or failed: "
+        "let it retry, or catch the errors that faults cause"
     )
     return Evidence("check-made", lack, was_made)

@@ -363,8 +363,8 @@ def _skips_warning(skipped: list[SeedOutcome], runs: int) -> Iterator[Notice]:
     if skipped:
         text = (
             f"the test has skipped itself with {len(skipped):,} of {counted(runs, 'seed')}, so "
-            f"their schedules were not checked; the first one is seed {skipped[0].schedule.seed}"
-            ". Make the skip independent of the timing"
+            f"their schedules were not checked; the first one is seed {skipped[0].schedule.seed}. "
+            "Make the skip independent of the timing"
         )
         yield Notice("seeds-skipped", text)
 

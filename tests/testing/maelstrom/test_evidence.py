@@ -36,8 +36,10 @@ def test_one_answer_is_enough():
         ({"undecided": 1}, "too hard"),
         (
             {"is_complete": False},
-            "no run has reached its end"
-            ": fix the failure that ended the runs, even if it is accepted",
+            (
+                "no run has reached its end: "
+                "fix the failure that ended the runs, even if it is accepted"
+            ),
         ),
     ],
 )

@@ -195,8 +195,10 @@ def test_a_node_that_cannot_be_read_in_the_end_is_named(tmp_path: Path) -> None:
 
     assert outcome.problems == ()
     assert outcome.limits == (
-        "the final reads of n1 failed, so its state was not checked"
-        ": look in its log for the reason",
+        (
+            "the final reads of n1 failed, so its state was not checked: "
+            "look in its log for the reason"
+        ),
     )
 
 
@@ -226,8 +228,8 @@ def test_a_run_that_cannot_go_on_after_an_accepted_failure_is_no_pass(tmp_path):
 
     assert outcome.new_findings == []
     assert (
-        judge(outcome.coverage).reason == "no run has reached its end"
-        ": fix the failure that ended the runs, even if it is accepted"
+        judge(outcome.coverage).reason == "no run has reached its end: "
+        "fix the failure that ended the runs, even if it is accepted"
     )
 
 

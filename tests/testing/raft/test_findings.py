@@ -143,8 +143,8 @@ def test_a_hunt_needs_one_committed_write(passed):
     idle = attrs.evolve(passed, acknowledged=0)
 
     assert (
-        verdict_of(idle).reason == "no write was ever committed"
-        ": check that a leader is elected, and that it accepts commands"
+        verdict_of(idle).reason == "no write was ever committed: "
+        "check that a leader is elected, and that it accepts commands"
     )
     assert verdict_of(idle, attrs.evolve(passed, acknowledged=1)).verdict == "held"
 

@@ -505,8 +505,8 @@ def test_half_of_a_workload_is_a_warning():
     (warning,) = run(store, fresh_keys=False, open_loop=False, seconds=0.1).limits
 
     assert (
-        warning == "the client has no method read_list, so appends cannot be tested"
-        ": add that method"
+        warning == "the client has no method read_list, so appends cannot be tested: "
+        "add that method"
     )
 
 

@@ -141,6 +141,6 @@ def test_a_workload_without_success_is_told_why_it_was_refused(program, port, re
 
     lack = Caller().judge(search.coverage()).reason
     assert lack.endswith(
-        f"it failed with web:{port} (connection refused: {reason})"
-        ". Check its addresses, and that the setup starts the services"
+        f"it failed with web:{port} (connection refused: {reason}). "
+        "Check its addresses, and that the setup starts the services"
     )

@@ -77,8 +77,8 @@ def hunt_evidence(tested: Implementation, acceptance: Acceptance, writes: float)
     evidence.append(
         Evidence(
             "operation-acknowledged",
-            "no write was ever committed"
-            ": check that a leader is elected, and that it accepts commands",
+            "no write was ever committed: "
+            "check that a leader is elected, and that it accepts commands",
             writes > 0,
         )
     )
@@ -171,7 +171,7 @@ def untested_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) 
         return []
     name = implementation.name
     text = (
-        f"{name} does not work as a cluster of one member, so only larger clusters are tested"
-        ": let a member without peers elect itself, or leave this size out with --members"
+        f"{name} does not work as a cluster of one member, so only larger clusters are tested: "
+        "let a member without peers elect itself, or leave this size out with --members"
     )
     return [Notice("single-member-not-tested", text)]

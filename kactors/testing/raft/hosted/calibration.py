@@ -278,8 +278,8 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
         for part, pointer in world.glue.pointers.items():
             if pointer and not any((part, None) in sample for sample in latest):
                 raise BadGlue(
-                    f"STATE[{part!r}] cannot be read: {world.problems.get(part)}"
-                    "; correct that entry of STATE"
+                    f"STATE[{part!r}] cannot be read: {world.problems.get(part)}; "
+                    "correct that entry of STATE"
                 )
         implementation.libraries.learn_from(process.core.program for process in world.running)
         return Survey(

@@ -87,8 +87,8 @@ class Watch:
             if self._world.now_ns - self._read_ns > self._world.timeout_ns:
                 why = "it waits for a lock" if isinstance(error, _Blocked) else located(error)
                 text = (
-                    f"at times a member's state could not be read: {why}"
-                    "; let STATE point to values that can always be read"
+                    f"at times a member's state could not be read: {why}; "
+                    "let STATE point to values that can always be read"
                 )
                 self._world.warn(Notice("state-unreadable", text))
             return

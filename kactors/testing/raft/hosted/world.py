@@ -42,8 +42,8 @@ _IDLE_FACTOR: Final = 20
 _STEP_SECONDS_MAX: Final = 5.0
 _WRITTEN_IN_C: Final = (
     "power failures spared the files that SQLite, mmap or other code in C had written, so a "
-    "missing sync of these was not tested"
-    ": to test it, write them with Python's own file functions"
+    "missing sync of these was not tested: "
+    "to test it, write them with Python's own file functions"
 )
 _OUT_OF_STEPS: Final = (
     f"the members have made {_STEPS_MAX:,} steps with messages or {_IDLE_FACTOR * _STEPS_MAX:,} in "

@@ -54,8 +54,8 @@ class Injector:
         world.tally.counts[fault.kind].armed += 1
         if _PLAINER.get(fault.kind, fault.kind) not in self._offered:
             reason = (
-                f"{world.implementation.name} lacks the capability or the trait for it"
-                "; declare that in its adapter, or remove the fault"
+                f"{world.implementation.name} lacks the capability or the trait for it; "
+                "declare that in its adapter, or remove the fault"
             )
             text = f"{fault.kind.label} was left out of the schedule: {reason}"
             world.warn(Notice("fault-impossible", text, fault=fault.kind.label))

@@ -291,8 +291,8 @@ class World:
                 self.ignored[rule.value] = 1
                 text = (
                     f"failures that match {rule.value!r} were ignored as known; a later failure of "
-                    "the same run may be a consequence"
-                    ". Remove it from --known once it is fixed"
+                    "the same run may be a consequence. "
+                    "Remove it from --known once it is fixed"
                 )
                 self.warn(Notice("ignored-as-known", text, known=rule.value))
         if rules and violation != self._last_ignored:

@@ -123,8 +123,8 @@ class ClassRaft(Adapter):
         text = (
             f"{guess}, because its parameter is named {parameter!r}, but no experiment with "
             f"{self.name} has confirmed that; 'now' stands for the time, and 'elapsed' for the "
-            "time since the last call"
-            ". If the guess is wrong, rename the parameter"
+            "time since the last call. "
+            "If the guess is wrong, rename the parameter"
         )
         self.limits.append(Notice("tick-guessed", text))
         return guess
