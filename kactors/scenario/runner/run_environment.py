@@ -22,7 +22,7 @@ import attrs
 
 from kactors.actors import Actor
 from kactors.api.codec import paranoid
-from kactors.api.meta import kind_of, name_of, namespace_of
+from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.api.requests import ApiRequest
 from kactors.api.volume_binding import default_storage_class as default_class_of
@@ -52,27 +52,21 @@ from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.programs import Programs
 from kactors.scenario.runner.timeline import HostSpans, Sampler, Timeline
 from kactors.scenario.runner.view import ScenarioClock, View
+from kactors.scenario.runner.violation_details import liveness_violation, with_details
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.administrator import Administrator
 from kactors.scenario.script.helm import HelmFailed
 from kactors.scenario.script.steps import Apply
 from kactors.scenario.why.connections import FailedConnections
-from kactors.scenario.why.explanation import Cause, Explanation
+from kactors.scenario.why.explanation import Explanation
 from kactors.scenario.why.fault_periods import FaultPeriod
-from kactors.scenario.why.lives import lives_of
-from kactors.scenario.why.nodes import OVERLOAD_REMEDIES, overloads
 from kactors.scenario.why.pods import (
     PodFate,
     concerns,
     explain,
-    explain_pods,
     explanation_of,
-    pods_named,
 )
 from kactors.scenario.why.records import Records
-from kactors.scenario.why.refusals import refusal_text
-from kactors.scenario.why.unready import problem_of
-from kactors.scenario.why.workloads import explain_shortages
 from kactors.scenario.zones import can_grow
 from kactors.search.signatures import refined
 
@@ -85,13 +79,6 @@ if TYPE_CHECKING:
 SHARED: Final = 10
 #: Time for which a cluster must stay settled before time 0.
 _UP_HELD_S: Final = 2
-#: Maximum pods that a violation explains.
-_EXPLAINED_MAX: Final = 3
-#: Seconds before a violation whose overloads it names: nodes are lost with this delay.
-_OVERLOAD_S: Final = 60
-_OVERLOADS_MAX: Final = 6
-#: Maximum logs whose last lines a violation shows.
-_LOGS_MAX: Final = 4
 #: The checks that cannot judge all that comes after their first violation.
 _END_AT_A_VIOLATION: Final = ("linearizability", "end state")
 _NOT_SETTLED: Final = (
@@ -617,27 +604,7 @@ class RunEnvironment:
 
     def object_to(self, violation: Violation) -> None:
         """Record a violation with its logs; unless it has an explanation, with that of its pods."""
-        records = self.records
-        told = "\n".join((violation.text, *(link.text for link in violation.explanation.links)))
-        named = pods_named(records, told)[:_EXPLAINED_MAX]
-        fates = [explain(records, name, namespace)[-1] for namespace, name in named]
-        lives = [lives_of(records, *key)[-1] for key in named]
-        explanation = violation.explanation or explain_pods(records, lives)
-        since_s = violation.at_s - _OVERLOAD_S
-        if causes := overloads(records, since_s, violation.at_s)[-_OVERLOADS_MAX:]:
-            text, advice = "The control plane was overloaded", OVERLOAD_REMEDIES[causes[-1].source]
-            fates.append(PodFate("", text, Explanation((*causes,)), advice=advice))
-            blocker = Cause(None, f"the control plane was overloaded: {advice}", "overload")
-            explanation = Explanation.merged([explanation, Explanation.of(causes, [blocker])])
-        self.violations.append(
-            attrs.evolve(
-                violation,
-                text=violation.finding.masked(self.redactor.mask),
-                why=tuple(fates),
-                logs=self.logs.tails_for(told, _LOGS_MAX),
-                explanation=explanation.masked(self.redactor.mask),
-            )
-        )
+        self.violations.append(with_details(violation, self.records, self.logs))
         if violation.by in _END_AT_A_VIOLATION and self.accepts(self.violations[-1]):
             doubt = (
                 f"the check of {violation.by} may miss other violations behind an accepted one: "
@@ -647,41 +614,22 @@ class RunEnvironment:
 
     def object_to_waiting(self, failure: str, waiting: Sequence[Awaited]) -> None:
         """Record a violation for conditions that were not satisfied in time."""
-        first = waiting[0] if waiting else Awaited("workload", "the workload was not applied")
-        reasons: list[str] = []
-        for awaited in waiting[:5]:
-            why = self._why_awaited(awaited)
-            reasons.append(
-                f"{awaited.text} ({why})" if why and why not in "".join(reasons) else awaited.text
-            )
-        texts = "; ".join(reasons) or first.text
-        more = f"; and {len(waiting) - 5} more" if len(waiting) > 5 else ""
-        text = f"the cluster {failure}: {texts}{more}"
-        signature = f"liveness: {failure}, {first.what}"
         phase = "end" if self.is_up else "start"
-        part = "update" if waiting and all(one.is_update for one in waiting) else first.what
-        finding = Notice("not-settled", text, phase=phase, part=part, of=first.workload)
-        now_s, objects = self.clock.now_s, (one.obj or {} for one in waiting[:5])
-        cause = explain_shortages(self.records, objects, now_s)
-        self.object_to(Violation("liveness", signature, finding, now_s, explanation=cause))
+        self.object_to(
+            liveness_violation(failure, waiting, self.records, phase=phase, now_s=self.clock.now_s)
+        )
         if not self.accepts(self.violations[-1]):  # whose id has its Secrets masked
             return
         warning = Notice("check-incomplete", _NOT_SETTLED, check="settled-cluster")
         self.scene.limits_met.append(warning)
+        if not waiting:
+            return
+        first = waiting[0]
         others = [
             one for one in waiting if (one.what, one.workload) != (first.what, first.workload)
         ]
         if others:  # which the accepted one must not hide
             self.object_to_waiting(failure, others)
-
-    def _why_awaited(self, awaited: Awaited) -> str:
-        """Return why a condition is not satisfied yet; empty if it is unknown."""
-        obj = awaited.obj
-        if obj is None:
-            return ""
-        if kind_of(obj) in {"", "Pod"}:
-            return problem_of(self.records, obj)
-        return refusal_text(self.records, namespace_of(obj), name_of(obj))
 
     @contextmanager
     def bugs_found(self) -> Generator[None]:
