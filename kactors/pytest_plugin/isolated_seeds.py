@@ -292,13 +292,22 @@ def _first_need_of(outcome: SeedOutcome) -> str:
     if outcome.violation is None:
         return ""
     if any(isinstance(error, NeverAwaitsError) for error in _with_causes(outcome.violation)):
-        return "a thread keeps running without a wait, so no other thread or timer gets its turn"
+        return (
+            "a thread keeps running without a wait, so no other thread or timer gets its turn: "
+            "let it sleep or wait"
+        )
     if any(one.fields.get("feature") == "time-machine" for one in outcome.warnings):
         return "it sets the time with time-machine, which simulated clocks ignore; freezegun works"
     if outcome.file_of_process:
-        return f"it reads {outcome.file_of_process}, which does not describe a simulated process"
+        return (
+            f"it reads {outcome.file_of_process}, which does not describe a simulated process: "
+            "mock that, or run the test without the simulation"
+        )
     if outcome.missing_hosts:
-        return f"it connects to {outcome.missing_hosts[0]}, which the simulated network lacks"
+        return (
+            f"it connects to {outcome.missing_hosts[0]}, which the simulated network lacks: "
+            "use a local server that the test starts"
+        )
     for port in outcome.refused_ports:
         # The port is only tried, because a connection could disturb that server.
         with socket.socket() as probe:
@@ -307,7 +316,10 @@ def _first_need_of(outcome: SeedOutcome) -> str:
                 probe.bind(("127.0.0.1", port))
             except OSError as error:
                 if error.errno == errno.EADDRINUSE:
-                    return f"it connects to port {port}, whose server runs on the real machine"
+                    return (
+                        f"it connects to port {port}, whose server runs on the real machine: "
+                        "start that server in a fixture of the test"
+                    )
     return ""
 
 

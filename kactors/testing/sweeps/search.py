@@ -323,7 +323,10 @@ class Sweep:
         if not self._has_begun:
             reason = "the run without faults has not passed"
         elif not self._points:
-            reason = "no fault fits the workload: it has used neither the network nor a disk"
+            reason = (
+                "no fault fits the workload: it has used neither the network nor a disk, so let it "
+                "call a service"
+            )
         elif not self._singles:
             reason = f"no fault fits the workload: allow more kinds, or other hosts than {CLIENT}"
         else:
