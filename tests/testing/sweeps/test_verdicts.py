@@ -230,7 +230,9 @@ def test_a_pass_needs_a_workload_that_reaches_a_service_unless_that_is_waived():
     calm = Outcome(events=POINTS, unreached=("db:80",))
     waiver = Acceptance.of(["missing-evidence:operation-acknowledged"])
 
-    assert swept([Outcome()], calm).reason.endswith("failed with db:80")
+    assert swept([Outcome()], calm).reason.endswith(
+        "failed with db:80. Check its addresses, and that the setup starts the services"
+    )
     assert not swept([failed("new")], calm).findings  # no run is made
     assert swept([Outcome()], calm, waiver).verdict == "held"
 

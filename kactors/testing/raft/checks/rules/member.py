@@ -160,7 +160,9 @@ class MemberRules:
         expected = history.at(view.commit_index)
         # A view shows only these groups. It need not have sorted them, as `members_of` does.
         shown = expected.voters, expected.outgoing, expected.learners
-        if view[CONFIGURATION] != shown and members_of(view)[: len(shown)] != shown:
+        if (view.voters, view.outgoing, view.learners) != shown and members_of(view)[
+            : len(shown)
+        ] != shown:
             self._report(
                 Rule.CONFIGURATION,
                 f"has {describe_members(members_of(view))} at commit index {view.commit_index}, "
