@@ -4,6 +4,7 @@ import pytest
 
 from kactors.evidence.acceptance import Acceptance
 from kactors.scenario import Scenario, Topology
+from kactors.scenario.runner import violation_details
 from kactors.scenario.runner.convergence import Awaited
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.run import Options, prepare
@@ -33,7 +34,7 @@ def test_accepted_conditions_give_way_to_the_first_new_one(environment):
 
 @pytest.mark.slow
 def test_a_reason_that_several_conditions_share_is_given_once(environment, monkeypatch):
-    monkeypatch.setattr(type(environment), "_why_awaited", lambda *_: "no node")
+    monkeypatch.setattr(violation_details, "_why_awaited", lambda *_: "no node")
 
     environment.object_to_waiting("is stuck", [Awaited("pods", text) for text in "ab"])
 
@@ -42,7 +43,7 @@ def test_a_reason_that_several_conditions_share_is_given_once(environment, monke
 
 @pytest.mark.slow
 def test_the_latest_pod_of_a_name_and_the_latest_overload_are_explained(environment, monkeypatch):
-    module = type(environment).object_to.__module__
+    module = violation_details.__name__
     monkeypatch.setattr(f"{module}.pods_named", lambda *_: [("default", "web")])
     monkeypatch.setattr(f"{module}.explain", lambda *_: ["old", "new"])
     monkeypatch.setattr(f"{module}.lives_of", lambda *_: [None])
