@@ -1,12 +1,9 @@
 """Fault testing for operators and controllers, and stubs of services that they depend on.
 
-`installation` reads an operator's repository, `samples` derives workloads from it, and `provisions`
-adds what a sample lacks. A `campaign` has two parts. `fault_campaign` runs each workload without
-faults (`references`, `stage`, `observation`), and orders the `plans` that this run suggests;
-`fault_runs` runs them, and makes findings of their violations. `spec_campaign` changes the specs of
-the samples (`spec_changes`, `spec_runs`), and judges the results (`spec_checks`, `spec_rules`,
-`silent_fields`); `option_workloads` turns some of these changes into further workloads. `command`,
-`acceptance` and `report` serve ``kactors perturb``, and `scripted` serves the pytest plugin.
+The package `inputs` reads an operator's repository and derives workloads from its samples, which
+`runs` runs in a simulated cluster. A `campaign` has two parts: `faults` aims faults at the moments
+that a run without faults has shown, and `specs` changes the specs of the samples. `results` has
+their findings. `command` serves ``kactors perturb``, and `scripted` serves the pytest plugin.
 
 Source: Sieve (OSDI 2022), which tests controllers by perturbing their view of the cluster's state.
 """
