@@ -27,11 +27,12 @@ from kactors.testing.raft.report.transcript import transcript
 from kactors.testing.raft.run import RaftOutcome, run, run_evidence
 from kactors.testing.raft.schedules.schedule import Schedule, known_texts
 from kactors.testing.raft.simulation.recorder import Recorder
-from kactors.testing.raft.simulation.world import Conduct
+from kactors.testing.raft.simulation.world import Broken, Conduct
 from kactors.testing.sweeps.caller import Caller
 
 
-class PropertyBroken(AssertionError):
+# Programs for 0.1 catch the failures of a `RaftMachine` as `Broken`.
+class PropertyBroken(AssertionError, Broken):
     """A schedule violates a property of Raft: the implementation has a bug.
 
     Attributes:
@@ -43,7 +44,7 @@ class PropertyBroken(AssertionError):
     def __init__(
         self, text: str, schedule: Schedule, violation: Violation, page: Path | None
     ) -> None:
-        super().__init__(text)
+        Exception.__init__(self, text)  # `Broken` would take a violation in place of the text
         self.schedule = schedule
         self.violation = violation
         self.page = page

@@ -44,7 +44,8 @@ def test_rules_are_faults_and_waiting() -> None:
     assert len({process.machine.digest for process in machine.world.running}) == 1
 
 
-def test_what_breaks_in_a_step_breaks_the_step() -> None:
+@pytest.mark.parametrize("error", [PropertyBroken, Broken])
+def test_what_breaks_in_a_step_breaks_the_step(error) -> None:
     machine = begun()
 
     def crash_often() -> None:
@@ -52,7 +53,7 @@ def test_what_breaks_in_a_step_breaks_the_step() -> None:
             machine.crash(Kind.LONG_BOUNCE, Target.LEADER, 100, 0)
             machine.wait(1000)
 
-    with MUTANT.apply(), pytest.raises(PropertyBroken, match="votes for one candidate"):
+    with MUTANT.apply(), pytest.raises(error, match="votes for one candidate"):
         crash_often()
 
     assert machine.broken
