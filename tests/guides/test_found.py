@@ -1,12 +1,16 @@
 """Bugs in public programs are found again, as far as the programs are installed."""
 
+import runpy
 from importlib.metadata import version
+from pathlib import Path
 
 import pytest
 
 from kactors.scenario.loader import load
 from kactors.testing.raft import Fault, Kind, PropertyBroken, Schedule, survives
 from tests.guides.programs import ROOT
+from tests.testing.installed_servers import needs_servers
+from tests.testing.sweeps.test_sweep import called_with
 
 pytestmark = pytest.mark.slow
 
@@ -29,6 +33,25 @@ def test_a_member_of_pysyncobj_forgets_its_term(monkeypatch: pytest.MonkeyPatch)
     )
     with pytest.raises(PropertyBroken, match="a member's term does not go back"):
         survives(smallest, Raft)
+
+
+@needs_servers
+def test_celery_loses_a_task_that_was_just_popped(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    pytest.importorskip("celery")
+    if version("kombu") != "5.7.0":
+        pytest.skip("the page describes kombu 5.7.0")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("REDIS_URL", raising=False)
+    monkeypatch.syspath_prepend(FOUND / "queues")
+    sweep_celery = runpy.run_path(str(FOUND / "queues" / "test_queues.py"))["test_celery"]
+
+    with (
+        called_with(faults=("bounce",)),
+        pytest.raises(AssertionError, match=r"before it received `celery .*\n.*has not run"),
+    ):
+        sweep_celery()
 
 
 def test_scenarios_of_the_page_are_valid() -> None:
