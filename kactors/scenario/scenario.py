@@ -1,7 +1,26 @@
-"""The scenario: a cluster, the events of its run, and its goals, as one value."""
+"""`Scenario`: the description of one chaos test, as an immutable value.
+
+A scenario names a cluster (its *topology*), the objects that run in it (its *workload*), the
+*faults* to inject, a *script* of *steps* that an administrator takes meanwhile, and the *goals*
+that must hold. Users write one in Python or YAML. This module checks it when it is created, and
+prepares it for a seed (`Scenario.drawn`); `kactors.scenario.runner.run` then runs it.
+
+Terms:
+
+* A *host* is a simulated machine: a control plane node (a *master*), a worker node, or the machine
+  of a user's controller, program or client. The administrator works on `ADMIN_HOST`.
+* A *target* is what a fault, step or goal applies to. Besides a host it can be a zone, or a *role*
+  such as ``@leader``, which is looked up when the fault or step begins. Users may abbreviate
+  targets; `Targets` checks and expands them.
+* A *plan* is a fixed list of faults. A *storm* instead *draws* a random plan from the seed, along
+  with extreme values for *knobs*, the settings of the cluster's components.
+* The *timing* says which races the seed explores, from none (``ideal``) to tasks that are delayed
+  at random (``stalls``).
+* The *level of detail* is ``exact``, which simulates every message, or ``fast``, which does not.
+"""
 
 import os
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, Final, Literal
 
@@ -58,15 +77,19 @@ if TYPE_CHECKING:
 __all__ = ["POD", "ROLES", "Budget", "Core", "Scenario"]
 
 Budget = Literal["recoverable", "beyond"]
-"""Faults stay within what the design promises to survive, or may go beyond it."""
+"""The severity of the faults: the cluster must recover from them, or they may be beyond that."""
 
 Core = Literal["everything", "random"]
-"""The hosts that are healed in the end: all, or a core that is drawn from the seed."""
+"""The hosts whose faults end at ``chaos_s``: all, or a random quorum of masters with some nodes."""
 
-#: Parts that faults may be aimed at, whichever host plays them.
+#: The roles that stand for the master on which a component is the leader, such as ``@scheduler``.
 ROLES: Final = tuple(LEADERS)
-#: The seeds whose timing is ideal by default: those that people give to a single run.
+#: The seeds whose timing is ``ideal`` by default. People choose such small seeds for a single run,
+#: which should be easy to follow; a search through many seeds should explore races too.
 IDEAL_SEEDS: Final = range(10)
+
+
+# Converters and validators of the fields. Most converters accept one value in place of a tuple.
 
 
 def _clients_tuple(clients: Iterable[Clients]) -> tuple[Clients, ...]:
@@ -75,12 +98,15 @@ def _clients_tuple(clients: Iterable[Clients]) -> tuple[Clients, ...]:
 
 def _image_tuple(images: Any) -> "tuple[str | Image, ...]":
     is_single = isinstance(images, str | os.PathLike) or not isinstance(images, Iterable)
-    return tuple(map(_path_or_image, (images,) if is_single else images))
+    if is_single:
+        return (_path_or_image(images),)
+    return tuple(map(_path_or_image, images))
 
 
 def _path_or_image(source: object) -> "str | Image":
     if isinstance(source, str | bytes | os.PathLike):
         return os.fsdecode(source)
+    # Imported here, so that a scenario without real images does not load their package.
     from kactors.images import Image
 
     if not isinstance(source, Image):
@@ -104,14 +130,6 @@ def _seed_pairs(pairs: Iterable[Iterable[int]]) -> tuple[tuple[int, int], ...]:
         ) from None
 
 
-def _moment(step: AnyStep, nodes: Collection[str]) -> "Moment":
-    """Convert a step to a target for outages, with its node if it has one."""
-    from kactors.scenario.storms.outages import Moment
-
-    named = (getattr(step, "node", ""), getattr(step, "name", ""))
-    return Moment(step.at_s, next((name for name in named if name in nodes), ""))
-
-
 def _require_positive(instance: object, attribute: "attrs.Attribute[float]", value: float) -> None:
     del instance
     if not value > 0:
@@ -130,13 +148,33 @@ def _choice_validator(*choices: str) -> Any:
     return validate_field
 
 
+def _moment_of(step: AnyStep, nodes: Collection[str]) -> "Moment":
+    """Return the time of a step and the node that it affects, so that a storm can aim at both."""
+    from kactors.scenario.storms.outages import Moment
+
+    # Steps such as `Drain` have a ``node``; steps on any object, such as `Delete`, have a ``name``.
+    for field in ("node", "name"):
+        name = getattr(step, field, "")
+        if name in nodes:
+            return Moment(step.at_s, name)
+    return Moment(step.at_s)
+
+
+def _first_duplicate(names: Sequence[str]) -> str | None:
+    for name in names:
+        if names.count(name) > 1:
+            return name
+    return None
+
+
 @classes.frozen(kw_only=True, repr=False)
 class Scenario:
-    """A scenario: a cluster, the events of its run, and the goals that must hold.
+    """A chaos test: a cluster, its workload, faults, steps, and the goals that must hold.
 
     A run has four phases. First the cluster boots with its workload. From scenario time 0, faults
     are injected and the script runs. At ``chaos_s`` the faults end. Finally, the healed part of the
-    cluster must converge. All times are seconds of scenario time.
+    cluster must converge: settle, and stay so for ten seconds with every goal met. Scenario time is
+    virtual, and all times are in seconds.
 
     Attributes:
         name: the name in reports; usually that of its file, with dashes.
@@ -148,7 +186,7 @@ class Scenario:
         script: the actions of an administrator during the run, such as `Scale` or `Drain`.
         faults: a `FaultPlan`, or a `Storm`, which derives random faults and settings from the seed.
         goals: the assertions, each an `Always` or an `Eventually`.
-        calls: programs that call Services from time 0 on.
+        calls: built-in clients that send requests to Services from time 0 on; see `Calls`.
         clients: Python functions that use the application from time 0 on; see `Clients`.
         api_clients: clients that read and write through the apiservers from time 0 on.
         load: groups of identical clients that put load on the apiservers: `Listers`, `Watchers` and
@@ -172,13 +210,26 @@ class Scenario:
         later_seeds: pairs of a time in whole seconds and a seed. From that time on, the seed
             replaces the previous one, including for the later faults of a storm.
         is_drawn: whether a storm has drawn the faults; `drawn` sets it.
-        exact_because: why the run is exact although ``fast`` was asked for; `drawn` sets it.
-        replaced_zones: the zones that steps, calls or goals have named in a cluster that can grow;
-            `drawn` sets it when it replaces them by their initial nodes.
-        places: the files and lines of its parts; it is set when a file is loaded.
+        exact_because: the reason for which the level of detail is ``exact`` although the topology
+            asked for ``fast``; `drawn` sets it.
+        replaced_zones: the zones that steps, calls or goals have named in a cluster with an
+            autoscaler; `drawn` sets it when it replaces them by their initial nodes.
+        places: the files and lines that define its parts, for reports; loading a file sets it.
 
     Raises:
         InvalidScenario: the scenario is contradictory or too large, or names an unknown host.
+
+    Example:
+        >>> from kactors.scenario import Eventually, Ready, Scenario, Topology, deployment
+        >>> scenario = Scenario(
+        ...     name="one-pod",
+        ...     topology=Topology.of(masters=1, nodes=1),
+        ...     workload=[deployment("web", 1)],
+        ...     goals=[Eventually("web is ready", Ready("web", 1), baseline=True)],
+        ...     chaos_s=1,
+        ... )
+        >>> scenario.run(seed=1).verdict
+        'held'
     """
 
     name: str
@@ -214,21 +265,24 @@ class Scenario:
     later_seeds: tuple[tuple[int, int], ...] = attrs.field(
         default=(), converter=_seed_pairs, repr=False
     )
+    # These record where the scenario came from. They are no part of its printed form or equality.
     is_drawn: bool = attrs.field(default=False, repr=False, eq=False)
     exact_because: str = attrs.field(default="", repr=False, eq=False)
     replaced_zones: tuple[str, ...] = attrs.field(default=(), repr=False, eq=False)
     places: Places = attrs.field(factory=Places, repr=False, eq=False)
 
     def __attrs_post_init__(self) -> None:
-        self._check_kinds()
+        self._check_types()
         objects = self.objects
         check_sizes(self, objects)
         self._check_names()
         self._check_controllers()
         self._check_clients()
+        # Expanding a target raises an error if it is invalid. The results are not stored, so that
+        # the scenario prints as it was written; `drawn` expands them again.
         targets = Targets(self)
         script = tuple(map(targets.step, self.script))
-        check_behaviours(objects, script)
+        check_behaviours(objects, script)  # the annotations that say how simulated pods behave
         if isinstance(self.faults, FaultPlan):
             self._check_plan(targets.plan(self.faults))
         for goal in self.goals:
@@ -242,23 +296,30 @@ class Scenario:
                 )
 
     def __repr__(self) -> str:
+        """Return Python code that creates an equal scenario."""
         return as_call(self)
 
     @property
     def hosts(self) -> tuple[str, ...]:
         """The hosts that faults can affect."""
-        own = (*controller_hosts(self.controllers), *(program.name for program in self.programs))
-        return (*self.topology.master_names, *self.topology.node_names, *own)
+        return (*self.topology.master_names, *self.topology.node_names, *self._custom_hosts())
+
+    def _custom_hosts(self) -> tuple[str, ...]:
+        """Return the hosts that are added for the user's controllers and programs."""
+        return (*controller_hosts(self.controllers), *(program.name for program in self.programs))
 
     @property
     def objects(self) -> list[Object]:
         """The objects of the workload, of the setup, and of the steps that apply some."""
-        applied = (obj for step in self.script if isinstance(step, Apply) for obj in step.manifests)
-        return [*self.workload, *self.setup, *applied]
+        objects = [*self.workload, *self.setup]
+        for step in self.script:
+            if isinstance(step, Apply):
+                objects.extend(step.manifests)
+        return objects
 
     @property
     def image_paths(self) -> tuple[str, ...]:
-        """The images as ``--images`` takes them; empty if only the scenario's file has some."""
+        """The paths for ``--images``; empty if any image is an object, which has no path."""
         paths = tuple(image for image in self.images if isinstance(image, str))
         return paths if len(paths) == len(self.images) else ()
 
@@ -269,7 +330,12 @@ class Scenario:
         keep_going: bool = False,
         reference: bool = False,
     ) -> "Outcome":
-        """Run the scenario in virtual time; return the result.
+        """Run the scenario in virtual time; return its outcome.
+
+        The same scenario and seed always give the same run. A violated goal or invariant raises no
+        exception, so assert that `Outcome.verdict` is ``"held"``. A cluster that does not come up
+        within `come_up_s`, or does not converge, is a violation too. There is no limit in real
+        time.
 
         Args:
             seed: the seed of the simulation.
@@ -278,12 +344,13 @@ class Scenario:
             reference: whether to compare the end state with that of the run without faults.
 
         Raises:
-            InvalidTopology, InvalidScenario: the scenario asks for what cannot be.
-            GoalRaised: a goal's predicate raised.
+            InvalidTopology, InvalidScenario: the cluster or the scenario is contradictory.
+            GoalRaised: the predicate of a goal has raised an exception, which ends the run.
         """
-        from kactors.scenario.runner.run import Options, run
+        from kactors.scenario.runner.run import Options, run  # which imports this module
 
-        return run(self, seed, Options(keep_going=keep_going, reference=reference))[0]
+        outcome, _trace = run(self, seed, Options(keep_going=keep_going, reference=reference))
+        return outcome
 
     @property
     def plan(self) -> FaultPlan:
@@ -294,36 +361,57 @@ class Scenario:
     def drawn(self, seed: int) -> "Scenario":
         """Return the scenario as it is run with a seed.
 
-        It has hosts instead of zones, a timing, and the faults and knobs that its storm draws. It
-        is at the level of detail ``exact`` if ``fast`` cannot express a part of it.
+        The result has expanded targets, hosts instead of zones, the seed's default timing, and the
+        faults and knobs that its storm draws. Its level of detail is ``exact`` if ``fast`` cannot
+        simulate a part of it.
         """
+        # Each of the first three steps changes some fields and starts again. None has anything to
+        # change the second time, so the recursion ends.
         if self.timing is None and seed not in IDEAL_SEEDS:
             return attrs.evolve(self, timing="stalls").drawn(seed)
-        if changes := self._full_targets() or self._zones_as_hosts():
+        if changes := self._expanded_targets():
+            return attrs.evolve(self, **changes).drawn(seed)
+        if changes := self._zones_as_hosts():
             return attrs.evolve(self, **changes).drawn(seed)
         if isinstance(self.faults, FaultPlan):
             return at_needed_detail(self)
-        unlimited = self.budget == "beyond"
-        drawn = self.faults.draw(
+        return self._with_storm_drawn(self.faults, seed)
+
+    def _with_storm_drawn(self, storm: Storm, seed: int) -> "Scenario":
+        drawn = storm.draw(
             seed,
             self.name,
             self.topology,
             self.chaos_s,
-            unlimited=unlimited,
+            unlimited=self.budget == "beyond",
             later_seeds=self.later_seeds,
-            moments=[_moment(step, self.topology.node_names) for step in self.script],
+            moments=[_moment_of(step, self.topology.node_names) for step in self.script],
         )
         topology = attrs.evolve(self.topology, knobs=dict(drawn.knobs))
-        own = controller_faults(self.faults, seed, self.name, self.controllers, self.chaos_s)
-        scenario = attrs.evolve(self, faults=drawn.plan + own, topology=topology, is_drawn=True)
+        # The storm knows only the topology's hosts, so those of custom controllers get a plan here.
+        plan = drawn.plan + controller_faults(
+            storm, seed, self.name, self.controllers, self.chaos_s
+        )
+        scenario = attrs.evolve(self, faults=plan, topology=topology, is_drawn=True)
+        # `with_drawn_knobs` drops the drawn knobs that would be the only reason for ``exact``.
         return at_needed_detail(with_drawn_knobs(scenario, self.topology))
 
     def as_saved(self, seed: int) -> "Scenario":
-        """Return the scenario of a saved run, which was ideal unless it names another timing."""
-        return self if self.timing or seed in IDEAL_SEEDS else attrs.evolve(self, timing="ideal")
+        """Return the scenario with which to repeat a saved run that had this seed.
 
-    def _full_targets(self) -> dict[str, Any]:
-        """Return the fields that have short forms of targets, with the full ones instead."""
+        A saved run that names no timing was ``ideal``, whatever its seed. The result says so, since
+        `drawn` would otherwise add stalls for most seeds.
+        """
+        if self.timing or seed in IDEAL_SEEDS:
+            return self
+        return attrs.evolve(self, timing="ideal")
+
+    def _changed(self, fields: dict[str, Any]) -> dict[str, Any]:
+        """Return those of the given fields whose values differ from this scenario's."""
+        return {name: value for name, value in fields.items() if value != getattr(self, name)}
+
+    def _expanded_targets(self) -> dict[str, Any]:
+        """Return new values for the fields that contain abbreviated targets."""
         targets = Targets(self)
         fields: dict[str, Any] = {
             "script": tuple(map(targets.step, self.script)),
@@ -332,44 +420,59 @@ class Scenario:
         }
         if isinstance(self.faults, FaultPlan):
             fields["faults"] = targets.plan(self.faults)
-        return {name: value for name, value in fields.items() if value != getattr(self, name)}
+        return self._changed(fields)
 
     def _zones_as_hosts(self) -> dict[str, Any]:
-        """Return the fields that name zones, with the hosts of these instead."""
+        """Return new values for the fields that name zones, with the zones' hosts instead."""
         topology = self.topology
-        nodes = zones_of(topology, topology.node_names)
-        masters = zones_of(topology, topology.master_names)
+        nodes_by_zone = zones_of(topology, topology.node_names)
+        masters_by_zone = zones_of(topology, topology.master_names)
+
+        def with_hosts(steps_or_calls: Iterable[Any]) -> tuple[Any, ...]:
+            # A step that takes one host, such as a drain, becomes one step for each host.
+            result: list[Any] = []
+            for value in steps_or_calls:
+                result.extend(for_each_host(value, nodes_by_zone, masters_by_zone))
+            return tuple(result)
+
         fields: dict[str, Any] = {
-            name: tuple(part for value in values for part in for_each_host(value, nodes, masters))
-            for name, values in (("script", self.script), ("calls", self.calls))
+            "script": with_hosts(self.script),
+            "calls": with_hosts(self.calls),
+            "goals": tuple(
+                attrs.evolve(goal, predicate=condition_of_hosts(goal.predicate, nodes_by_zone))
+                for goal in self.goals
+            ),
         }
-        fields["goals"] = tuple(
-            attrs.evolve(goal, predicate=condition_of_hosts(goal.predicate, nodes))
-            for goal in self.goals
-        )
-        if can_grow(topology):  # then the hosts of a zone are known only when its fault begins
-            named = tuple(zone for zone in nodes if names_nodes_of(self, {zone: nodes[zone]}))
-            fields["replaced_zones"] = named or self.replaced_zones
+        if can_grow(topology):
+            # An autoscaler may add nodes, so faults keep their zones until they begin. The fields
+            # above get only the initial nodes, and ``replaced_zones`` records that.
+            named_zones = tuple(
+                zone for zone, nodes in nodes_by_zone.items() if names_nodes_of(self, {zone: nodes})
+            )
+            if named_zones:  # none are left when `drawn` comes here the second time
+                fields["replaced_zones"] = named_zones
         elif isinstance(self.faults, FaultPlan):
             fields["faults"] = initial_plan(self)
-        return {name: value for name, value in fields.items() if value != getattr(self, name)}
+        return self._changed(fields)
 
-    def _check_kinds(self) -> None:
-        kinds: tuple[tuple[str, Any, Any, str], ...] = (
-            ("script", self.script, AnyStep, "steps, such as Scale('web', replicas=3, at_s=5)"),
-            ("goals", self.goals, Goal, "goals: Always(...) and Eventually(...)"),
-            ("workload", self.workload, dict, "objects, such as deployment('web', 3)"),
-            ("setup", self.setup, dict, "objects, such as deployment('web', 3)"),
-            ("calls", self.calls, Calls, "calls, such as Calls('web')"),
-            ("clients", self.clients, Clients, "clients, such as Clients(my_function)"),
-            ("load", self.load, (Listers, Watchers, Writers), "Listers, Watchers and Writers"),
-        )
-        for name, values, kind, remedy in kinds:
-            for value in values:
-                if not isinstance(value, kind):
-                    is_step = isinstance(value, AnyStep)
-                    shown = step_text(value) if is_step else repr(redacted(value))
+    # The checks below raise `InvalidScenario`. Its ``literal`` is the offending text, by which the
+    # error message finds the line in the user's file.
+
+    def _check_types(self) -> None:
+        def require(name: str, item_type: Any, remedy: str) -> None:
+            for item in getattr(self, name):
+                if not isinstance(item, item_type):
+                    # The item may be a Secret, whose data must not appear in the message.
+                    shown = step_text(item) if isinstance(item, AnyStep) else repr(redacted(item))
                     raise InvalidScenario(f"{name} has {shown}: it must consist of {remedy}")
+
+        require("script", AnyStep, "steps, such as Scale('web', replicas=3, at_s=5)")
+        require("goals", Goal, "goals: Always(...) and Eventually(...)")
+        require("workload", dict, "objects, such as deployment('web', 3)")
+        require("setup", dict, "objects, such as deployment('web', 3)")
+        require("calls", Calls, "calls, such as Calls('web')")
+        require("clients", Clients, "clients, such as Clients(my_function)")
+        require("load", (Listers, Watchers, Writers), "Listers, Watchers and Writers")
         if not isinstance(self.api_clients, ApiClients):
             raise InvalidScenario(
                 f"api_clients is {self.api_clients!r}: give ApiClients, such as ApiClients(3)"
@@ -378,10 +481,8 @@ class Scenario:
             raise InvalidScenario(f"faults is {self.faults!r}: give a FaultPlan or a Storm")
 
     def _check_later_seeds(self) -> None:
-        times = [0, *(at_s for at_s, _ in self.later_seeds)]
-        if self.later_seeds and (
-            times[-1] >= self.chaos_s or any(earlier >= other for earlier, other in pairwise(times))
-        ):
+        times = [0, *(at_s for at_s, _seed in self.later_seeds), self.chaos_s]
+        if any(earlier >= later for earlier, later in pairwise(times)):
             raise InvalidScenario(
                 f"later_seeds is {self.later_seeds!r}: give times in ascending order, above 0 and "
                 f"before chaos ends, at {self.chaos_s:g} s"
@@ -389,18 +490,17 @@ class Scenario:
 
     def _check_names(self) -> None:
         for kind, values in (("goals", self.goals), ("loads", self.load)):
-            names = [value.name for value in values]
-            twice = next((name for name in names if names.count(name) > 1), None)
-            if twice is not None:
+            name = _first_duplicate([value.name for value in values])
+            if name is not None:
                 raise InvalidScenario(
-                    f"two {kind} are named {twice!r}: give each a name of its own", literal=twice
+                    f"two {kind} are named {name!r}: give each a name of its own", literal=name
                 )
 
     def _check_controllers(self) -> None:
         taken = (*self.topology.master_names, *self.topology.node_names, ADMIN_HOST)
-        own = (*controller_hosts(self.controllers), *(program.name for program in self.programs))
-        for name in own:
-            if own.count(name) > 1:
+        custom_hosts = self._custom_hosts()
+        for name in custom_hosts:
+            if custom_hosts.count(name) > 1:
                 raise InvalidScenario(
                     f"two controllers or programs would run on {name!r}: give one of them a "
                     "different name=",
@@ -414,7 +514,10 @@ class Scenario:
                 )
 
     def _check_clients(self) -> None:
-        names = [*self.hosts, *(host for clients in self.clients for host in clients.hosts)]
+        names = list(self.hosts)
+        for clients in self.clients:
+            names.extend(clients.hosts)
+        # The hosts of one `Clients` are numbered after its name, so checking the first is enough.
         for clients in self.clients:
             if names.count(clients.hosts[0]) > 1:
                 raise InvalidScenario(
@@ -425,24 +528,28 @@ class Scenario:
 
     def _check_plan(self, plan: FaultPlan) -> None:
         for fault in plan:
-            is_of_links = isinstance(fault, NetworkFault) or fault.kind == "Reset"
-            if ADMIN_HOST in fault.hosts() and not is_of_links:
+            # `Reset` breaks connections, but is not a `NetworkFault`.
+            affects_links = isinstance(fault, NetworkFault) or fault.kind == "Reset"
+            if ADMIN_HOST in fault.hosts() and not affects_links:
                 raise InvalidScenario(
                     f"{fault!r}: {ADMIN_HOST!r} is outside of the cluster, and only its links can "
                     "fail: use a network fault, such as Isolate",
                     literal=ADMIN_HOST,
                 )
-        outside = {ADMIN_HOST}.intersection(plan.hosts())
+        known = [*self.hosts, *self.topology.zones]
+        if ADMIN_HOST in plan.hosts():  # otherwise an error should not suggest it
+            known.append(ADMIN_HOST)
         try:
-            plan.of_hosts(zones_of(self.topology, self.hosts))  # which refuses empty zones
-            plan.check(known := (*self.hosts, *self.topology.zones, *outside))
+            plan.of_hosts(zones_of(self.topology, self.hosts))  # raises for a zone without hosts
+            plan.check(known)
         except InvalidFaultError as problem:
             raise InvalidScenario(str(problem)) from problem
         except UnknownHostError as problem:
             unknown = [name for name in plan.hosts() if name not in (*known, *ROLES)]
-            raise InvalidScenario(str(problem), literal="".join(unknown[:1])) from problem
+            literal = unknown[0] if unknown else ""
+            raise InvalidScenario(str(problem), literal=literal) from problem
         if self.budget == "beyond":
-            return
+            return  # only then may a fault last forever
         for fault in plan:
             if fault.forever:
                 raise InvalidScenario(
