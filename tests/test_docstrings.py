@@ -1,11 +1,15 @@
-"""Docstrings name their subject first and refer only to what exists; variables have nouns."""
+"""Docstrings name their subject, refer to what exists, and have true examples."""
 
 import ast
 import re
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+
+from kactors import PUBLIC_MODULES
 
 ROOT = Path(__file__).parents[1]
 FOLDERS = ("kactors", "tests", "benchmarks", "docs", "scenarios", "tools")
@@ -98,6 +102,31 @@ def test_docstrings_refer_to_what_exists() -> None:
         ".".join(path.relative_to(ROOT).with_suffix("").parts): path.read_text() for path in paths
     }
     assert list(missing(sources)) == []
+
+
+#: The packages behind the API reference; `kactors.actors` exports the decorators of ``wire``.
+PUBLIC_PACKAGES = {module.split(".")[1] for module in PUBLIC_MODULES} | {"wire"}
+RUN_EXAMPLES = """
+import doctest, importlib, sys
+results = [doctest.testmod(importlib.import_module(name)) for name in sys.argv[1:]]
+sys.exit(any(result.failed for result in results))
+"""
+
+
+@pytest.mark.slow
+def test_the_examples_of_the_public_packages_are_true() -> None:
+    """They run in a process of their own, because the messages that they declare stay declared."""
+    modules = [
+        ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
+        for package in sorted(PUBLIC_PACKAGES)
+        for path in sorted((ROOT / "kactors" / package).rglob("*.py"))
+        if ">>> " in path.read_text()
+    ]
+    command = [sys.executable, "-c", RUN_EXAMPLES, *modules]
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+
+    assert "kactors.actors.actor" in modules
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 def vague_names(name: str, source: str) -> list[str]:

@@ -30,18 +30,46 @@ EventT = TypeVar("EventT")
 class Actor(AsyncioUser):
     """A named object on a host that communicates with others by messages only.
 
-    Subclasses mark their handlers with `handles`, `serves` and `streams`. An instance is one run of
-    the actor between two restarts, which the API calls a *life*: after a failure, the supervisor
-    creates a new instance with the same factory. An actor accesses its environment only through its
-    host, its name, and these methods.
+    Subclasses mark their handlers with `handles`, `serves` and `streams`. An actor accesses its
+    environment only through its host, its name, and these methods, which cannot be used in
+    ``__init__``: use `on_start`.
+
+    An instance is one run of the actor between two restarts, which the API calls a *life*. The
+    actor *fails* if a handler, a task, a timer or `on_start` raises an exception, except for a
+    `remote_error` with which a handler answers a request or a stream. Its other handlers and tasks
+    are then cancelled, the messages in its mailbox are dropped, and its supervisor creates a new
+    instance with the same factory, as the `RestartPolicy` says. Only what was written to the host's
+    disk survives that. A failed ``assert`` is not followed by a restart: it ends the whole run with
+    the `AssertionError`.
 
     Attributes:
         mailbox: the capacity of the mailbox, and what happens when it is full.
         serial: whether the handlers of requests and messages run one after another, in the order of
             arrival. A request that would wait in a cycle gets `RequestCycleError`.
-        restart_policy: how it is restarted, unless `deploy` or `spawn` names a policy.
+        restart_policy: the policy for restarts, unless `WorldHost.deploy` or `spawn` names one.
         uses_asyncio: whether the actor needs an asyncio loop in the simulated world and in a guest
             run. By default kactors finds that out from the actor's code.
+
+    Example:
+        >>> from kactors.actors import Actor, Request, World, message, serves
+        >>> @message("example.add")
+        ... class Add(Request[int]):
+        ...     amount: int
+        >>> class Counter(Actor):
+        ...     total = 0
+        ...
+        ...     @serves
+        ...     def add(self, request: Add) -> int:
+        ...         self.total += request.amount
+        ...         return self.total
+        >>> async def add_twice(system):
+        ...     counter = system.ref("server/counter")
+        ...     return [await counter.request(Add(2)), await counter.request(Add(3))]
+        >>> with World(seed=1) as world:
+        ...     world.add_host("server").deploy(Counter, "counter")
+        ...     client = world.add_host("client")
+        ...     world.call("client", add_twice)
+        [2, 5]
     """
 
     mailbox: ClassVar[MailboxPolicy] = MailboxPolicy()
@@ -91,13 +119,18 @@ class Actor(AsyncioUser):
     # -- to be overridden ---------------------------------------------------------------
 
     async def on_start(self) -> None:
-        """Called when the actor starts; messages wait until this has returned."""
+        """Called when the actor starts; messages and requests wait until this has returned.
+
+        An exception makes the actor fail. If the actor is stopped meanwhile, this is cancelled. In
+        both cases `on_stop` is not called.
+        """
 
     async def on_stop(self) -> None:
-        """Called when stopped, for at most five seconds; not called after a failure or a crash.
+        """Called when the actor is stopped gracefully, and cancelled after five seconds.
 
-        No request is answered once this has begun. If the actor's parent has failed, or its host is
-        cancelled, its tasks have already ended.
+        It is not called when the actor fails or its host crashes. No request is answered once this
+        has begun. If the actor's parent has failed, or its host is cancelled, its tasks have
+        already ended.
         """
 
     def admit(self, request: object, sender: Address) -> None:
@@ -112,7 +145,21 @@ class Actor(AsyncioUser):
     # -- messages -----------------------------------------------------------------------
 
     def send(self, target: Target, message: object) -> None:
-        """Send a one-way message, which is delivered at most once."""
+        """Send a one-way message without waiting; nothing tells the sender whether it arrives.
+
+        The message is never sent again. It is dropped without an error if the network loses it, if
+        the actor does not exist or has no handler for it, if its mailbox is full, or if the encoded
+        message exceeds 8 MiB. Only the fault `kactors.faults.Duplicate` delivers it twice. To learn
+        that it has arrived, use `Ref.enqueue` or `request`.
+
+        Args:
+            target: the receiver, as ``"host/name"``, an `Address` or a `Ref`.
+
+        Raises:
+            EncodeError: the message is not declared with ``@message``, or a field has a bad type.
+                It was not sent.
+            AddressError: ``target`` is not an address.
+        """
         if type(target) is not Address:
             target = as_address(target)
         self.life.outgoing.send(self.life.address, target, message)
@@ -120,7 +167,63 @@ class Actor(AsyncioUser):
     def request(
         self, target: Target, message: Request[AnswerT], *, timeout: float | None = None
     ) -> Coroutine[Any, Any, AnswerT]:
-        """Send a request and wait for the response; see `Outgoing.request`."""
+        """Send a request, wait for the response, and return it.
+
+        The request is sent once, and executed at most once while the other host stays up. kactors
+        never repeats it. If the handler raises a `remote_error`, that same error is raised here.
+        Every other reason for a missing response is a `RequestError`.
+
+        **Timeout.** The deadline travels with the request. When it passes, an ``async`` handler is
+        cancelled at the ``await`` where it waits, and what it has done until then is not undone.
+        Requests that the handler makes itself get at most the remaining time.
+
+        **Cancellation.** If the caller is cancelled, for example by `kactors.runtime.move_on_after`
+        or ``asyncio.timeout``, this raises the cancellation and not `DeadlineExceededError`. The
+        other host is told to cancel the handler. If that message is lost, or the caller's host
+        crashes, the handler runs until the deadline. So after a cancellation the request may have
+        been executed wholly, in part, or not at all. A cancel scope with a later deadline does not
+        extend ``timeout``.
+
+        If a handler that `serves` a request does not catch a remote error or a `RequestError` of a
+        request of its own, its caller gets that error, and the actor does not fail. An error that
+        means "not executed" reaches that caller as `ActorFailedError`, because the first handler
+        has run. Only an `UnreadableAnswerError` makes the actor fail.
+
+        Args:
+            target: the actor that serves it, as ``"host/name"``, an `Address` or a `Ref`.
+            timeout: the seconds to wait. None means 10 seconds, and ``math.inf`` means no limit.
+                For a response of more than 8 MiB, which is fetched in parts, it applies to each
+                part.
+
+        Raises:
+            NoSuchActorError: the host has no actor of that name. The request was not executed.
+            NotRunningError: the actor is stopping, or waits to be restarted. The request was not
+                executed.
+            UnhandledError: the actor has no handler that serves this message. The request was not
+                executed.
+            OverloadedError: the actor has as many requests as its `MailboxPolicy` allows. The
+                request was not executed.
+            UnreadableError: the other host cannot decode the message. The request was not executed.
+            MessageTooLargeError: the encoded message exceeds 8 MiB. It was not sent.
+            DeadlineExceededError: no response came within ``timeout``. The request may or may not
+                have been executed. This is also the error if the host is cut off or does not exist,
+                or if a simulated host is down or crashes.
+            LifeOverError: the other process ended after the request was sent over TCP or a Unix
+                socket. The request may or may not have been executed.
+            ActorFailedError: the handler raised an exception that is not a remote error, or the
+                actor failed for another reason meanwhile. The handler may have done any part of its
+                work.
+            ActorStoppedError: the actor was stopped, and the handler did not finish within five
+                seconds. It may have done any part of its work.
+            RequestCycleError: serial actors wait for each other. The last request of the cycle was
+                not executed, but the handlers before it have begun.
+            AnswerTooLargeError, AnswerGoneError, UnreadableAnswerError: the request was executed,
+                but its response could not be delivered or decoded.
+            EncodeError: the message is not declared with ``@message``, or a field has a bad type.
+                It was not sent.
+            AddressError: ``target`` is not an address. Nothing was sent.
+            ValueError: ``timeout`` is negative or not a number. Nothing was sent.
+        """
         if type(target) is not Address:
             target = as_address(target)
         return self.life.outgoing.request(self.life.address, target, message, timeout=timeout)
@@ -147,6 +250,10 @@ class Actor(AsyncioUser):
                 this actor in any case.
             directly: hand the request and its response over as they are where that is possible: in
                 the live world, to an actor of the same host. Nothing bounds the response then.
+
+        Raises:
+            MessageTooLargeError, EncodeError: the request was not sent, and ``take`` is not called.
+                The other errors of `request` are passed to ``take``.
         """
         if type(target) is not Address:
             target = as_address(target)
@@ -162,11 +269,25 @@ class Actor(AsyncioUser):
         self.life.system.outgoing.withdraw(self.life.address, request)
 
     def open_stream(self, target: Target, message: StreamRequest[EventT]) -> StreamReader[EventT]:
-        """Open a stream; use the result with ``async with`` and ``async for``."""
+        """Return a stream of events from another actor, for ``async with`` and ``async for``.
+
+        The request is sent when the ``async with`` block is entered, which does not wait for the
+        other actor. So errors such as `NoSuchActorError` are raised by the first read. A stream has
+        no timeout. `StreamReader` has an example, and `StreamReader.receive` has the errors.
+
+        Raises:
+            MessageTooLargeError, EncodeError, AddressError: as for `request`; nothing was sent.
+        """
         return self.life.outgoing.open_stream(self.life.address, as_address(target), message)
 
     def ref(self, target: Target) -> Ref:
-        """Return a reference to another actor, ``host/name``, for messages and requests."""
+        """Return a reference to another actor, ``host/name``, for messages and requests.
+
+        Nothing is sent, so the other actor need not exist.
+
+        Raises:
+            AddressError: ``target`` is not an address.
+        """
         life = self.life
         return Ref(
             life if life.cell.is_in_process else life.system, life.address, as_address(target)
@@ -175,18 +296,39 @@ class Actor(AsyncioUser):
     # -- living -------------------------------------------------------------------------
 
     def start_soon(self, async_fn: AsyncFunction, *args: Any, name: str | None = None) -> None:
-        """Run a task that is cancelled when the actor stops or restarts."""
+        """Start ``async_fn(*args)`` as a task that is cancelled when the actor stops or fails.
+
+        The task belongs to the actor, and not to the handler that starts it: it continues when that
+        handler returns, times out or is cancelled. Any exception of the task makes the actor fail,
+        even a `remote_error` or a `RequestError`.
+
+        Raises:
+            NotAliveError: this instance of the actor has ended. The task was not started.
+        """
         self.life.start_soon(async_fn, *args, name=name)
 
     def after(self, seconds: float, function: Callable[..., None], *args: Any) -> Timer:
-        """Call a plain function after a delay in seconds, unless cancelled before."""
+        """Call the plain function ``function(*args)`` once, after a delay in seconds.
+
+        The call is not made if `Timer.cancel` is called first, or if the actor stops or fails. An
+        exception of the function makes the actor fail, and so does an ``async`` function.
+
+        Raises:
+            ValueError: ``seconds`` is negative or not a number.
+            NotAliveError: this instance of the actor has ended.
+        """
         return self.life.after(seconds, function, *args)
 
     def stop(self) -> None:
         """Stop the actor gracefully: no message after the present one is handled.
 
-        Requests in flight get five seconds to finish. The supervisor decides whether the actor is
-        restarted.
+        This returns at once. New requests get `NotRunningError`. Requests in flight get five
+        seconds to finish; after that their handlers are cancelled, and their callers get
+        `ActorStoppedError`. Then `on_stop` runs, the children stop, and the actor's tasks, timers
+        and streams are cancelled.
+
+        The actor is restarted only if its policy is `RestartCondition.PERMANENT`. Otherwise later
+        requests get `NoSuchActorError`.
         """
         self.life.stop()
 
@@ -197,19 +339,35 @@ class Actor(AsyncioUser):
         *,
         policy: RestartPolicy | None = None,
     ) -> Address:
-        """Start a child, supervised by this actor: ``<name of this actor>/<name>``.
+        """Start a child, supervised by this actor, and return its address.
 
-        It ends with this life of the actor. If it fails too often for its policy, this actor fails.
+        The child is named ``<name of this actor>/<name>``. This does not wait for its `on_start`,
+        and raises none of its errors. The child ends with this life of the actor. If it fails too
+        often for its policy, this actor fails.
+
+        Raises:
+            NameTakenError: a child of this name exists, or is still stopping.
+            NotAliveError: this instance of the actor has ended.
         """
         life = self.life
         return life.system.start_in(life.family(), factory, f"{self.name}/{name}", policy)
 
     def stop_child(self, name: str) -> bool:
-        """Stop a child gracefully and permanently; return whether it existed."""
+        """Stop a child gracefully and permanently; return whether it existed.
+
+        This does not wait for the child. Its name is free once `watch` has reported its end.
+        """
         return self.life.system.stop(f"{self.name}/{name}")
 
     def watch(self, target: Target) -> None:
-        """Arrange one call of `on_down` when ``target`` ends or becomes unreachable."""
+        """Arrange one call of `on_down` when ``target`` ends or becomes unreachable.
+
+        The call is also made if ``target`` does not exist. Unless a connection is closed, it takes
+        about half a minute to notice an unreachable host, whose actor may still be running.
+
+        Raises:
+            NotAliveError: this instance of the actor has ended.
+        """
         self.life.watch(as_address(target))
 
     def unwatch(self, target: Target) -> None:

@@ -63,7 +63,11 @@ class MailboxFullError(ActorError):
 
 
 class RequestError(ActorError):
-    """A request got no response. Unless the subclass says otherwise, it may have been executed."""
+    """A request got no response. Unless the subclass says otherwise, it may have been executed.
+
+    This is the base of all errors of `Actor.request` other than the handler's own and invalid
+    arguments.
+    """
 
 
 class UnreadableAnswerError(RequestError):
@@ -74,8 +78,16 @@ class UnreadableAnswerError(RequestError):
 class DeadlineExceededError(RequestError):
     """No answer came in time; the request may or may not have been carried out.
 
+    This is not a `TimeoutError`. It is raised for the request's own ``timeout``, and not when a
+    cancel scope around the request expires.
+
     If an actor sends a request to another one while it serves a request, and gets no response in
     time, this error is returned to its own client, and the actor does not fail.
+
+    Attributes:
+        address: the actor that has not answered.
+        tag: the tag of the request.
+        seconds: the timeout.
     """
 
     address: str
@@ -248,7 +260,11 @@ class RequestCycleError(RequestError):
 class ActorFailedError(RequestError):
     """The actor failed while it served the request, or a request of its own was refused.
 
+    The handler may have done any part of its work. The original exception is not transferred.
+
     Attributes:
+        address: the actor that has failed.
+        problem: the class and the text of the exception.
         restarts: whether its supervisor starts it again; None if the actor has not ended, or if
             that is not known.
         interrupted: whether something else than this request has made the actor fail.
@@ -266,6 +282,8 @@ class ActorFailedError(RequestError):
 @remote_error("kactors.actor-stopped")
 class ActorStoppedError(RequestError):
     """The actor was stopped, without having failed, while it served the request.
+
+    The handler was cancelled, and may have done any part of its work.
 
     Attributes:
         restarts: whether its supervisor starts it again; None if that is not known.

@@ -60,7 +60,12 @@ class Handler:
 def handles(function: FunctionT) -> FunctionT:
     """Mark a method ``(self, message[, sender])`` as taking one-way messages.
 
-    They are handled one at a time, in the order of their arrival.
+    The annotation of its first argument decides which messages it gets. They are handled one at a
+    time, in the order of their arrival, even if the method is ``async``. It has no deadline, and is
+    cancelled only when the actor stops or fails.
+
+    Nobody waits for an answer, so any exception makes the actor fail, even a `remote_error`. The
+    message is not handled again after the restart.
     """
     setattr(function, _MARK, HandlerKind.HANDLES)
     return function
@@ -69,8 +74,20 @@ def handles(function: FunctionT) -> FunctionT:
 def serves(function: FunctionT) -> FunctionT:
     """Mark a method ``(self, request[, sender]) -> answer`` as serving requests.
 
+    The annotation of its first argument, a subclass of `Request`, decides which requests it gets.
     An ``async`` one runs as a task of its own and interleaves with others where it waits; a
     synchronous one runs to completion before anything else happens to the actor.
+
+    An ``async`` handler is cancelled at an ``await`` when the request's deadline passes or its
+    caller is cancelled. That is no failure: the actor keeps running, with whatever the handler has
+    changed so far. So change state that belongs together without an ``await`` in between, or use
+    `Actor.start_soon` for work that must be completed.
+
+    A `remote_error` that the handler raises is raised in the caller, and the actor keeps running.
+    Any other exception makes the actor fail, and the caller gets `ActorFailedError`. That includes
+    a subclass of a remote error that is not declared itself, and an exception group from a nursery.
+
+    A method of the wrong form is reported by a `HandlerError`, at the latest when the actor starts.
     """
     setattr(function, _MARK, HandlerKind.SERVES)
     return function
@@ -89,7 +106,13 @@ def serves_later(function: FunctionT) -> FunctionT:
 
 
 def streams(function: FunctionT) -> FunctionT:
-    """Mark ``async (self, request, out)`` as serving a stream of events into ``out``."""
+    """Mark ``async (self, request, out)`` as serving a stream of events into ``out``.
+
+    ``out`` is a `StreamWriter`, and the stream ends when the handler returns. The handler has no
+    deadline. It is cancelled when the reader leaves or is lost, and when the actor ends. Exceptions
+    are treated as by `serves`, and reach the reader after the events that it has received.
+    `StreamReader` has an example.
+    """
     setattr(function, _MARK, HandlerKind.STREAMS)
     return function
 

@@ -61,7 +61,7 @@ class LiveWorld:
         seed: the seed of the hosts' random numbers; random by default.
         faults: put every transport behind link rules (`rules`), so that fault plans work.
         recorder: keeps a structured trace, if given.
-        probes: the `buggify` sites and `sometimes` probes; disabled by default.
+        probes: the ``buggify`` sites and ``sometimes`` probes; disabled by default.
         random_faults: whether the injected faults were drawn at random; see `World`.
         shutdown_seconds: the time for the orderly end, of which work in flight gets at most half.
             The actors that are left then are cancelled together.
@@ -77,6 +77,23 @@ class LiveWorld:
         on_end: called when the world ends, with whether an exception has ended it.
         lives: called when an actor starts or ends.
         given_up: the hosts on which a root supervisor has given up, with the reasons.
+
+    Raises:
+        GaveUpError: every host has given up; raised by the ``async with`` block.
+        AssertionError: an assertion in an actor has failed; raised by the block.
+        PolicyError: ``shutdown_seconds`` is negative.
+
+    Example:
+        >>> import asyncio
+        >>> from kactors.actors import LiveWorld
+        >>> async def host_name(system):
+        ...     return system.host.name
+        >>> async def main():
+        ...     async with LiveWorld() as world:
+        ...         world.add_host("a")
+        ...         return await world.call("a", host_name)
+        >>> asyncio.run(main())
+        'a'
     """
 
     def __init__(
@@ -195,7 +212,12 @@ class LiveWorld:
                     signal.signal(number, handler or signal.SIG_DFL)
 
     def inject(self, faults: Injectable[InjectorT]) -> InjectorT:
-        """Inject faults as `World.inject` does; the world must be made with ``faults=True``."""
+        """Inject faults as `World.inject` does; the world must be made with ``faults=True``.
+
+        Raises:
+            UnsupportedFaultError: a fault needs ``faults=True``, or cannot be caused in real time.
+            UnknownHostError: a fault names a host that has not been added.
+        """
         return faults.injected_into(self)
 
     def add_host(
@@ -214,6 +236,10 @@ class LiveWorld:
                 those hosts of this world that were added in the same way.
             zone: the failure domain it belongs to.
             disk: real files, such as `kactors.storage.live_disk.LiveDisk`.
+
+        Raises:
+            ValueError: another host has this name.
+            PolicyError: ``disk`` is a path.
         """
         if isinstance(disk, str | PathLike):
             raise PolicyError(f"disk is a path: give kactors.replication.LiveDisk({str(disk)!r})")
@@ -248,7 +274,11 @@ class LiveWorld:
         """Run ``async_fn(system, *args)`` on a host until it ends; return its result.
 
         An exception of the function is raised here, and cancelling the caller cancels the function.
-        If the host crashes meanwhile, the result is None.
+        There is no timeout. If the host crashes meanwhile, the result is None, whereas `World.call`
+        raises an error.
+
+        Raises:
+            KeyError: there is no such host.
         """
         live_host = self.hosts[host]
         system = live_host.system

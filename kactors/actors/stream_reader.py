@@ -44,6 +44,24 @@ class StreamReader(Generic[EventT]):
         heard: whether a message of the server has arrived since the last round.
         heard_at: the time of the server's last message, by the host's monotonic clock in seconds;
             before the first one, the time at which the stream was requested.
+
+    Example:
+        >>> from kactors.actors import Actor, StreamRequest, StreamWriter, World, message, streams
+        >>> @message("example.count")
+        ... class Count(StreamRequest[int]):
+        ...     to: int
+        >>> class Counter(Actor):
+        ...     @streams
+        ...     async def count(self, request: Count, out: StreamWriter[int]) -> None:
+        ...         for number in range(1, request.to + 1):
+        ...             await out.send(number)
+        >>> async def read(system):
+        ...     async with system.ref("a/counter").open_stream(Count(3)) as numbers:
+        ...         return [number async for number in numbers]
+        >>> with World() as world:
+        ...     world.add_host("a").deploy(Counter, "counter")
+        ...     world.call("a", read)
+        [1, 2, 3]
     """
 
     __slots__ = (
@@ -155,12 +173,25 @@ class StreamReader(Generic[EventT]):
             raise StopAsyncIteration from None
 
     async def receive(self) -> EventT:
-        """Return the next event.
+        """Wait for the next event and return it; ``async for`` calls this.
+
+        There is no timeout: a handler that sends nothing keeps the reader waiting for as long as
+        its host answers heartbeats. If the call is cancelled, no event is lost, and the stream
+        stays open until its ``async with`` block is left.
+
+        Events that the network loses are sent again. An error is raised after the events that have
+        arrived in order, and ends the stream; later events are lost.
 
         Raises:
-            EndOfChannel: the server has sent all there is.
-            StreamBrokenError: the stream will not come to its end.
-            KactorsError: the error of the server.
+            EndOfChannel: the handler has returned, and all its events were read. With
+                ``async for``, the loop ends instead.
+            StreamBrokenError: nothing was heard from the other host for 30 seconds (see
+                `StreamTiming`), that host has restarted, or the block was left.
+            NoSuchActorError, NotRunningError, UnhandledError, OverloadedError: the stream was
+                refused, and the handler has not run.
+            ActorFailedError: the handler raised an exception that is not a remote error, or its
+                actor failed. A `remote_error` of the handler is raised as it is.
+            ActorStoppedError: the handler's actor was stopped.
         """
         if self._arrived:
             await checkpoint()

@@ -179,11 +179,14 @@ class StreamWriter(Generic[EventT]):
     async def send(self, event: EventT) -> None:
         """Send the next event, once the reader has room for it.
 
-        Returns at once as long as there is room. Any number of tasks may send.
+        This returns at once as long as there is room, so it does not mean that the event has
+        arrived. Any number of tasks may send. If the call is cancelled while it waits for room, the
+        event is not delivered. When the reader leaves, the whole handler is cancelled.
 
         Raises:
-            StreamBrokenError: the reader is gone, or the handler has returned.
-            WireError: the event cannot be encoded; it is not counted.
+            StreamBrokenError: the reader is gone, or the handler has returned. The event was not
+                sent.
+            WireError: the event cannot be encoded. It was not sent, and the stream stays open.
         """
         while (self._full or self._cutting) and self._is_open:
             await self._wait_for_credit()

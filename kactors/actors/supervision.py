@@ -73,6 +73,11 @@ class RestartCondition(Enum):
 class RestartPolicy:
     """The policy by which a supervisor restarts one actor.
 
+    By default an actor is restarted after a failure, but not after a regular stop. If it needs more
+    than ``intensity`` restarts within ``period``, the supervisor gives up: the actor's parent
+    fails, or its host goes down if it has no parent. During the pause before a restart, requests
+    get `NotRunningError`.
+
     Attributes:
         restart: the kinds of ends after which the actor is restarted.
         intensity: the number of restarts that it tolerates within ``period``.

@@ -64,6 +64,9 @@ _START_POLL_SECONDS: Final = 0.01
 class System:
     """Runs the actors of a host and carries their messages.
 
+    A function that `World.call` or `LiveWorld.call` runs gets its host's system, and usually needs
+    only `ref`. Each restart of the host creates a new system.
+
     Args:
         transport: carries envelopes to other hosts.
         loopback: whether it carries an envelope to this host itself, too; this is the case in a
@@ -364,10 +367,12 @@ class System:
             self._recorder.record(self.host, name, what, life=cell.lives, reason=reason)
 
     def ref(self, target: Target, *, source: Target | None = None) -> Ref:
-        """Return a handle on an actor; ``host/name`` or an address.
+        """Return a reference to the actor at ``"host/name"`` or at an `Address`.
+
+        Nothing is sent, so neither the actor nor its host needs to exist.
 
         Raises:
-            AddressError: the text is no address.
+            AddressError: the text is not an address.
         """
         if type(target) is not Address:
             target = as_address(target)

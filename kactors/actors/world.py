@@ -41,20 +41,25 @@ class World:
 
     A context manager: at its end all tasks end, and their memory is freed.
 
+    Virtual time passes only within `call`, `run_for`, `run_until` and `wait_for_port`. They are
+    plain methods, which must not be called from a task of the world. They raise any
+    `AssertionError` of an actor. Other failures of actors only cause restarts, and if a supervisor
+    gives up, its host goes down without an exception: check `given_up`.
+
     Args:
         seed: the seed from which all random decisions are derived.
         timing: the races that the seed explores: ``varied`` lets messages, bytes and threads
             interleave, and leaves timers on time; with ``stalls`` turns of the event loop take
             time, too; ``ideal`` does neither. See docs/reference/races.md.
-        latency_of: the latency between two hosts; see `kactors.transport.link`.
+        latency_of: the latency between two hosts.
         disk_latency: the latency of disks; by default that of solid-state disks.
         trace: keep a structured trace in ``recorder``.
         digest: the hash of all delivered messages; to compare runs, pass one that keeps the events.
-        probes: the `buggify` sites and `sometimes` probes; disabled by default.
+        probes: the ``buggify`` sites and ``sometimes`` probes; disabled by default.
         expect_crashes: log the crashes of kactors' own actors as information, not as errors; for
             harnesses whose faults cause them. Crashes that involve users' code remain errors.
-        shortcuts: the classes of requests that take shortcuts over healthy links; see
-            `kactors.actors.shortcuts`.
+        shortcuts: the classes of requests that take shortcuts over healthy links, as at the
+            level of detail ``fast``.
         random_faults: whether the injected faults were drawn at random, so that some may miss.
             Then only a kind of fault or a target that has no effect in any world gets a warning.
         observer: the hook for metrics and traces, around each request and each handler.
@@ -76,6 +81,17 @@ class World:
             it.
         given_up: the hosts on which a root supervisor has given up, with the reasons; this ends the
             host's process like a crash.
+
+    Example:
+        >>> from kactors.actors import World
+        >>> from kactors.runtime import sleep
+        >>> async def nap(system, seconds):
+        ...     await sleep(seconds)
+        ...     return system.host.name
+        >>> with World(seed=1) as world:
+        ...     host = world.add_host("a")
+        ...     world.call("a", nap, 3600), round(world.time)
+        ('a', 3600)
     """
 
     def __init__(
@@ -203,7 +219,7 @@ class World:
         return programs.waiting() if programs and timeout is None else nullcontext()
 
     def limit(self, name: str, cores: float, memory_bytes: float, *, speed: float = 1.0) -> None:
-        """Give a host a processor and a memory of limited size; see `SimHardware`.
+        """Give a host a processor and a memory of limited size.
 
         Only actors that start afterwards use them.
         """
@@ -241,11 +257,18 @@ class World:
         return disk
 
     def crash(self, name: str, *, power: bool = True) -> None:
-        """Crash a host at once; the fault `Reboot` shuts it down cleanly.
+        """Crash a host at once; the fault `kactors.faults.Reboot` shuts it down cleanly.
+
+        Its tasks end, no `Actor.on_stop` is called, and other hosts are not told: their requests
+        end with `DeadlineExceededError`. The host stays down until you call
+        ``world.hosts[name].machine.restart()``, which starts its deployed actors anew.
 
         Args:
             power: whether the power fails, so that data that was not synced is lost. Otherwise only
                 the processes are killed, and written data remains.
+
+        Raises:
+            KeyError: there is no such host.
         """
         self._power, self._has_faults = power, True
         try:
@@ -314,21 +337,56 @@ class World:
     def inject(self, faults: Injectable[InjectorT]) -> InjectorT:
         """Inject faults, with times relative to now; return their injector.
 
-        When the world ends, a `kactors.faults.UntestedWarning` names those that had no effect.
+        This only schedules the faults, which happen while the world runs. When the world ends, a
+        `kactors.faults.UntestedWarning` names those that had no effect.
 
         Args:
             faults: a `kactors.faults.FaultPlan`, or one fault.
+
+        Returns:
+            An `Injector`, which counts the faults that had an effect.
+
+        Raises:
+            UnknownHostError: a fault names a host that has not been added.
+            UnsupportedFaultError: this world cannot cause a fault, such as one of pods without a
+                cluster.
+
+        Example:
+            >>> from kactors.actors import World
+            >>> from kactors.faults import At, Bounce, For
+            >>> with World() as world:
+            ...     host = world.add_host("a")
+            ...     injector = world.inject(Bounce("a", start=At(1), end=For(5)))
+            ...     for seconds in (2, 5):
+            ...         world.run_for(seconds)
+            ...         print(host.machine.up)
+            False
+            True
         """
         self._has_faults = True
         return faults.injected_into(self)
 
     def run_for(self, seconds: float) -> None:
-        """Run for ``seconds`` of virtual time."""
+        """Run for ``seconds`` of virtual time. Tasks that wait then continue in the next run.
+
+        Raises:
+            AssertionError: an assertion in an actor has failed.
+            LivelockError, NeverAwaitsError: a task keeps virtual time from passing.
+        """
         with probing(self.probes):
             self.simulation.run_for(seconds)
 
     def run_until(self, condition: Callable[[], bool], *, timeout: float | None = None) -> bool:
-        """Run until ``condition()`` holds; return whether it does."""
+        """Run until ``condition()`` holds; return whether it does.
+
+        A timeout raises no exception and cancels nothing: the result is False, so assert it. The
+        result is also False if no event is left. The errors are those of `run_for`.
+
+        Args:
+            condition: called between events; it must not change anything.
+            timeout: the limit in seconds of virtual time. Without one, this never returns if the
+                condition stays false while an actor has a periodic timer.
+        """
         with probing(self.probes), self._waiting(timeout):
             return self.simulation.run_until(condition, timeout=timeout)
 
@@ -354,7 +412,19 @@ class World:
     def call(
         self, host: str, async_fn: Callable[[System, *ArgsT], Awaitable[ResultT]], *args: *ArgsT
     ) -> ResultT:
-        """Run ``async_fn(system, *args)`` on a host until it ends; return its result."""
+        """Run ``async_fn(system, *args)`` on a host until it ends; return its result.
+
+        ``system`` is the host's `System`. All other hosts run meanwhile. An exception of the
+        function is raised here as it is, and the world can still be used. There is no timeout: use
+        `kactors.runtime.fail_after` in the function.
+
+        Raises:
+            KeyError: there is no such host.
+            DeadlockError: the function waits, and no event is left that could wake it.
+            SimulationError: the host has crashed while the function ran.
+            AssertionError: an assertion in an actor has failed, or the host is down.
+            LivelockError, NeverAwaitsError: a task keeps virtual time from passing.
+        """
         world_host = self._host(host)
         with probing(self.probes), self._waiting():
             result: ResultT = self.simulation.run_until_done(world_host.spawn(async_fn, *args))

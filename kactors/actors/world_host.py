@@ -103,6 +103,7 @@ class WorldHost:
         recorder: notes what happens to the machine, if given.
 
     Attributes:
+        machine: the host itself, which can be crashed, restarted and paused.
         system: the actor system since the latest start.
         on_program: called with each new program whose failure is to fail the test.
     """
@@ -150,6 +151,17 @@ class WorldHost:
     ) -> None:
         """Start an actor now, and again after each restart of the host.
 
+        This does not wait for the actor, and raises no error of ``factory`` or of `Actor.on_start`:
+        these are failures, after which the supervisor tries again. If the actor fails more often
+        than its policy allows, the whole host goes down, and the world's ``given_up`` has the
+        reason.
+
+        Args:
+            factory: returns a new instance for each start; usually the actor's class.
+            name: the actor's name, so that its address is ``host/name``.
+            policy: the policy for restarts; by default the class's `Actor.restart_policy`, or else
+                ``RestartPolicy()``.
+
         Raises:
             NameTakenError: another actor of this host has the name.
         """
@@ -173,7 +185,10 @@ class WorldHost:
         self._processes.append(name)
 
     def undeploy(self, name: str) -> None:
-        """Stop an actor gracefully, and do not start it after restarts of the host."""
+        """Stop an actor gracefully, and do not start it after restarts of the host.
+
+        This returns at once. `Actor.stop` describes what happens to the requests in flight.
+        """
         self._deployments.pop(name, None)
         if self.machine.up:
             self.system.stop(name)
@@ -218,11 +233,20 @@ class WorldHost:
         return self.machine.spawn(run, self.system, *args, name=name_of(async_fn))
 
     def run_program(self, program: CommandText | Callable[[], Any], **options: Any) -> Any:
-        """Run an asyncio program, or a command, on this simulated host.
+        """Run an asyncio program, or a command, on this simulated host, and return its `Program`.
 
-        The options are ``name``, ``environment``, ``directory``, ``restart_after``, ``files`` and
-        ``may_fail``. For them and for the `Program` that it returns, see
-        `kactors.programs.run_program`.
+        This does not wait for the program, which starts again each time the host restarts. If it
+        fails, the world raises `ProgramError` at its end, unless the test has looked at
+        `Program.exits` since.
+
+        Args:
+            program: a function that returns the main coroutine, a function that blocks, or a
+                command line.
+            options: ``name``, ``environment``, ``directory``, ``restart_after``, ``files`` and
+                ``may_fail``; see `kactors.programs.run_program`.
+
+        Raises:
+            ProgramError: the host is not simulated, or the command line names no program.
         """
         return run_program(self, program, **options)
 

@@ -29,7 +29,8 @@ class Operation:
 
     Attributes:
         client: the name of the client, which may have several concurrent operations.
-        action: the requested action: an `Action`, or a value that a user-defined model supports.
+        action: the requested action, such as a `Get` or a `Put`, or a value that a user-defined
+            model supports.
         result: the result; undefined without a ``return_ns``, or with an ``error``.
         call_ns: when the request was sent.
         return_ns: when the response arrived. None if there was none: the operation may have been

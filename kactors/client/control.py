@@ -271,7 +271,7 @@ class PodControl:
         self._random = random
 
     async def create_pod(self, template: Object, owner: Object, prefix: str = "") -> Object:
-        """Create one pod, see `pod_from_template`; return it.
+        """Create one pod from a template; return it.
 
         Raises:
             ApiError: the request was refused.

@@ -58,13 +58,22 @@ class ObjectList:
 
 
 class ResourceClient:
-    """One resource; made by `kactors.client.rest.Client.resource`.
+    """The client of one resource, such as pods; `Client.resource` returns it.
 
-    Every method raises an `ApiError` if an apiserver refuses the request, and `Unavailable` if it
-    was certainly not executed. Writes raise `WriteOutcomeUnknown` if that is unknown.
+    A call tries the apiservers for at most `ClientConfig.timeout`, which is 30 seconds by default.
+    It repeats a write only while it is certain that no attempt was executed. If a write is
+    cancelled, it may or may not take effect. A cancelled read leaves nothing behind.
+
     ``namespace`` is empty for all namespaces and for cluster-scoped resources. The ``revision`` of
-    a read is ``None`` for the most recent state, or the least revision of the response (0: any
-    that this client has not passed yet).
+    a read is ``None`` for the most recent state, or the least revision of the response (0: any that
+    this client has not passed yet).
+
+    Every method can raise the following errors.
+
+    Raises:
+        ApiError: an apiserver has refused the request.
+        Unavailable: no apiserver has served the request in time, and nothing was changed.
+        WriteOutcomeUnknown: a write was sent but not answered. It may or may not take effect.
     """
 
     def __init__(
@@ -85,7 +94,13 @@ class ResourceClient:
     async def get(
         self, name: str, namespace: str = "", *, revision: int | None = None, subresource: str = ""
     ) -> Object:
-        """Return one object. Raises: see the class; `NotFound`, if there is none."""
+        """Return one object.
+
+        Raises:
+            NotFound: there is no such object.
+            ApiError: an apiserver has refused the request for another reason.
+            Unavailable: no apiserver has answered in time.
+        """
         query = (
             {} if revision is None else {"resourceVersion": str(self._minimum_revision(revision))}
         )
@@ -243,8 +258,15 @@ class ResourceClient:
                 name.
             name: the name of the object that a subresource belongs to.
             subresource: the subresource, such as ``binding``.
-            field_validation: see `FieldValidation`.
+            field_validation: ``Ignore`` drops fields that the kind does not have, ``Warn`` (the
+                default) drops them with a warning, and ``Strict`` refuses the request.
             field_manager: the name under which ``metadata.managedFields`` records the write.
+
+        Raises:
+            AlreadyExists: an object of this name exists. Nothing was changed.
+            ApiError: the request was refused for another reason, such as `Invalid` or `Forbidden`.
+            Unavailable: no apiserver has served the request in time. Nothing was created.
+            WriteOutcomeUnknown: the object may or may not have been created.
         """
         query = _write_options(field_validation, field_manager)
         response = await self._send_request(
@@ -301,8 +323,12 @@ class ResourceClient:
     ) -> Object:
         """Replace an object; return it as it was stored.
 
-        If it has a ``metadata.resourceVersion``, that must be the latest. Raises: see the class;
-        `Conflict` if it is not.
+        Raises:
+            Conflict: the object has a ``metadata.resourceVersion`` that is not the latest. Nothing
+                was changed: read the object again, and repeat the change.
+            ApiError: the request was refused for another reason, such as `NotFound` or `Invalid`.
+            Unavailable: no apiserver has served the request in time. Nothing was changed.
+            WriteOutcomeUnknown: the object may or may not have been replaced.
         """
         response = await self._send_request(
             "update",
@@ -403,7 +429,11 @@ class ResourceClient:
     async def evict(
         self, name: str, namespace: str, *, options: Mapping[str, Any] | None = None
     ) -> None:
-        """Delete a pod unless a disruption budget forbids it. Raises: `TooManyRequests`, if so."""
+        """Delete a pod unless a disruption budget forbids it.
+
+        Raises:
+            TooManyRequests: a disruption budget forbids it.
+        """
         wanted = eviction(name, namespace, options)
         await self._send_request("create", namespace, name, "eviction", body=wanted)
 

@@ -80,7 +80,7 @@ class Client:
         """Return this client, with ``guard`` called right before each write is sent.
 
         The function returns for how many seconds writes are allowed, or raises an error; see
-        `kactors.client.leader_election`.
+        `LeaderElector`.
         """
         return Client(self.session, self.revisions, guard)
 
@@ -89,7 +89,7 @@ class Client:
         return Client(self.session.impatient(seconds), self.revisions, self.guard)
 
     async def call(self, request: ApiRequest) -> ApiResponse:
-        """Send a request unchanged; see `Session.call` for the errors."""
+        """Send a request unchanged, with the retries and errors of `ResourceClient`."""
         return await self.session.call(request, self.guard)
 
 

@@ -156,9 +156,9 @@ class Topology:
             balancers that a cloud controller manager maintains; otherwise the cluster has no cloud
             provider.
         knobs: settings of components by name, such as ``{"etcd.tick_seconds": 0.05}``; see
-            `kactors.cluster.knobs`.
-        without: components of `OPTIONAL` that the control plane does not run, such as
-            ``kube-scheduler``.
+            `KNOBS`.
+        without: components that the control plane does not run: ``kube-scheduler``,
+            ``kube-controller-manager``, or both.
         controller_manager, scheduler: programs that run instead of the built-in components, each a
             command line such as ``./kube-controller-manager``.
         etcd_clients: whether etcd also serves gRPC clients, at port 2379; or one URL for each

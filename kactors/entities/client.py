@@ -193,16 +193,34 @@ class EntityRef:
     async def request(self, message: object, *, timeout: float | None = None) -> Any:
         """Have the entity handle a message once, and return the answer when the state is durable.
 
+        Until the time is up, the client repeats the request after lost messages, crashes and moves
+        of the entity. The handler may then run more than once, but only one run changes the state.
+        Each call is a new request: if you call this again after `OutcomeUnknown`, the change may be
+        made twice.
+
+        When the time is up or the call is cancelled, a handler that is still running is cancelled,
+        and its changes to the state are discarded. But the handler may have finished already, so
+        after a cancellation, as after `OutcomeUnknown`, the request takes effect once or not at
+        all.
+
         An exception of the handler that is declared with `kactors.wire.remote_error` is raised
         here, and the state is then unchanged.
 
+        Args:
+            timeout: the seconds for all attempts together; by default the client's, which is 30
+                seconds unless it was given another.
+
         Raises:
             EntityFailed: the handler has raised another exception, or the entity has none for the
-                message; the state is unchanged.
-            ClusterUnavailable: the time is up, and the request has certainly changed nothing.
-            OutcomeUnknown: the time is up, and the request takes effect once or not at all.
-            RequestCycleError: entities wait for each other in a cycle.
-            WireError: the message cannot be encoded, or is larger than 400 KiB.
+                message. The state is unchanged.
+            ClusterUnavailable: the time is up, and the request has certainly changed nothing. It is
+                safe to send it again.
+            OutcomeUnknown: the time is up after an attempt that may have arrived, as when the
+                handler is too slow. The request takes effect once or not at all.
+            RequestCycleError: entities wait for each other in a cycle. This request was not
+                executed.
+            WireError: the message cannot be encoded, or is larger than 400 KiB. It was not sent.
+            NotAliveError: the client's own host has stopped. Nothing was sent.
         """
         body = encode(message, VALUE_LIMITS)
         seconds = self._client._timeout if timeout is None else timeout

@@ -53,11 +53,38 @@ class Entity(Actor, Generic[StateT]):
     time, and what they change in `state` is stored before the answer is sent. `on_start` runs
     before the first message of each activation, and `on_stop` when the entity leaves memory.
 
+    If a handler raises an exception or is cancelled, its changes to `state` are discarded, together
+    with its posts, events and reminders. Its effects elsewhere, such as requests to other entities,
+    remain. `EntityRef.request` has the errors that the caller gets.
+
     Attributes:
         kind: the name under which the entities of this class are stored; by default that of the
             class. Set it before you rename the class.
         id: the id of this entity.
         state: the stored state; ``StateT()`` at first.
+
+    Example:
+        >>> from dataclasses import dataclass
+        >>> from kactors.actors import Request, World, message, serves
+        >>> from kactors.entities import Entity, EntityClient, deploy_entities
+        >>> @message("example.deposit")
+        ... class Deposit(Request[int]):
+        ...     amount: int
+        >>> @dataclass
+        ... class Balance:
+        ...     amount: int = 0
+        >>> class Account(Entity[Balance]):
+        ...     @serves
+        ...     def deposit(self, request: Deposit) -> int:
+        ...         self.state.amount += request.amount
+        ...         return self.state.amount
+        >>> async def deposit_twice(system):
+        ...     account = EntityClient(system, ["a"]).ref(Account, "alice")
+        ...     return [await account.request(Deposit(2)), await account.request(Deposit(3))]
+        >>> with World() as world:
+        ...     deploy_entities(world.add_host("a"), [Account], members=["a"])
+        ...     world.call("a", deposit_twice)
+        [2, 5]
     """
 
     kind: ClassVar[str] = ""

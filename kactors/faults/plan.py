@@ -39,6 +39,11 @@ def _sorted_faults(faults: Any) -> Any:
 class FaultPlan:
     """Faults in their canonical order: plans with the same faults are equal.
 
+    A plan does nothing until it is passed to `kactors.actors.World.inject` or to a scenario. Each
+    fault is checked when it is created, and raises `InvalidFaultError` if a value is out of range,
+    or if it needs an end and has neither ``end`` nor ``forever=True``. The names of hosts are
+    checked when the plan is used.
+
     Example:
         >>> from kactors.faults import At, Crash, Cut, For
         >>> plan = FaultPlan((Crash("b", start=At(2)), Cut("a", "b", start=At(1), end=For(3))))

@@ -85,7 +85,7 @@ class Delivered(Messages):
 
 @classes.frozen(repr=False)
 class ProbeHit:
-    """A coverage point (`sometimes`) or a fault injection point (`buggify`) is triggered.
+    """A coverage point (``sometimes``) or a fault injection point (``buggify``) is triggered.
 
     Attributes:
         name: the name of the probe; ``*``, ``?`` and ``[...]`` match as in file names.

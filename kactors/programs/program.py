@@ -377,7 +377,7 @@ def run_program(
             blocks (and may call `asyncio.run`), or a command: a list of words, or a line as in a
             Procfile, such as ``DEBUG=1 gunicorn shop.wsgi --bind 0.0.0.0:$PORT``. A Python command
             runs in the simulator's interpreter unless it needs a real process, or has ``env``
-            before it. Others always get one, see `kactors.programs.native`.
+            before it. Others always get one.
         name: the name of the program's actor; derived from ``program`` unless given.
         environment: additional environment variables; those of this machine are not inherited.
         directory: the working directory, relative to that of the test.

@@ -132,14 +132,31 @@ class ReplicaClient:
     async def apply(self, command: object, *, timeout: float | None = None) -> Any:
         """Apply a command exactly once, and return the result of the state machine's ``apply``.
 
+        When this returns, a majority of the replicas has the command on disk. Until the time is up,
+        the client repeats the command after lost messages, crashes and changes of the leader, so it
+        raises no `kactors.actors.RequestError`. But each call is a new command: if you call this
+        again after `OutcomeUnknown`, the change may be applied twice.
+
+        If the call is cancelled, the client stops repeating the command, but cannot take it back.
+        As after `OutcomeUnknown`, it is applied once or not at all, possibly later.
+
         An exception of ``apply`` that is declared with `kactors.wire.remote_error` is raised here.
+        Nothing is rolled back: what ``apply`` has changed before any exception remains.
+
+        Args:
+            timeout: the seconds for all attempts together; by default the client's, which is 30
+                seconds unless it was given another.
 
         Raises:
-            ClusterUnavailable: the time is up, and the command was certainly not applied.
-            OutcomeUnknown: the time is up, and the command is applied once or not at all.
-            CommandFailed: ``apply`` has raised an undeclared exception, or the leader cannot read
-                the command.
-            WireError: the command has a part that cannot be encoded, or is larger than 1 MiB.
+            ClusterUnavailable: the time is up, and the command was certainly not applied. It is
+                safe to send it again.
+            OutcomeUnknown: the time is up after an attempt that may have arrived, or the client's
+                session has expired after one. The command is applied once or not at all.
+            CommandFailed: ``apply`` has raised an undeclared exception, and the replicas continue
+                with what it has changed. Or the leader cannot read the command, which was then not
+                applied.
+            WireError: the command has a part that cannot be encoded, or is larger than 1 MiB. It
+                was not sent.
         """
         data = pack(command, COMMAND_LIMITS)
         call = self._begin(timeout)
@@ -178,11 +195,18 @@ class ReplicaClient:
         """Return the result of the state machine's ``query``, as a linearizable read.
 
         The state includes every command that was answered before this call began. Nothing is
-        written to the log.
+        written to the log, so a timeout or a cancellation leaves nothing behind, and this never
+        raises `OutcomeUnknown`. An exception of ``query`` that is declared with
+        `kactors.wire.remote_error` is raised here.
+
+        Args:
+            timeout: the seconds for all attempts together; by default the client's.
 
         Raises:
-            ClusterUnavailable: no replica could confirm in time that its state is current.
+            ClusterUnavailable: no replica could confirm in time that its state is current, as when
+                a majority is down.
             CommandFailed: ``query`` is missing, or has raised an undeclared exception.
+            WireError: the query cannot be encoded, or is larger than 1 MiB.
         """
         data = pack(query, COMMAND_LIMITS)
         call = self._begin(timeout)

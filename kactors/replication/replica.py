@@ -101,6 +101,31 @@ class Replica(Actor, Generic[MachineT]):
 
     Raises:
         ReplicaConfigError: ``members`` is not a list of hosts, or the state machine lacks a method.
+
+    Example:
+        >>> from kactors.actors import World
+        >>> from kactors.replication import Replica, ReplicaClient
+        >>> class Total:
+        ...     value = 0
+        ...
+        ...     def apply(self, amount):
+        ...         self.value += amount
+        ...         return self.value
+        ...
+        ...     def snapshot(self):
+        ...         return self.value
+        ...
+        ...     def restore(self, snapshot):
+        ...         self.value = snapshot
+        >>> hosts = ["a", "b", "c"]
+        >>> async def add_twice(system):
+        ...     client = ReplicaClient(system, "total", hosts)
+        ...     return [await client.apply(2), await client.apply(3)]
+        >>> with World() as world:
+        ...     for name in hosts:
+        ...         world.add_host(name).deploy(lambda: Replica(Total, hosts), "total")
+        ...     world.call("a", add_twice)
+        [2, 5]
     """
 
     restart_policy = RestartPolicy(intensity=1_000_000, backoff_max=5.0)

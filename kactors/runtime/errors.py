@@ -14,7 +14,7 @@ class NoRuntimeError(RuntimeInterfaceError):
 
 
 class TooSlowError(RuntimeInterfaceError):
-    """Raised by `fail_after` and `fail_at` when the timeout expires."""
+    """Raised by `fail_after` and `fail_at` when the timeout expires; not a `TimeoutError`."""
 
 
 class WouldBlock(RuntimeInterfaceError):

@@ -30,8 +30,16 @@ def name_of(async_fn: AsyncFunction) -> str:
 class CancelScope(Protocol):
     """A scope whose work can be cancelled; a context manager.
 
+    Get one from `cancel_scope`, `move_on_after` or `fail_after`. It can be entered only once; a
+    second ``with`` raises `RuntimeError`.
+
     Cancellation is level-triggered: after `cancel` or the deadline, every checkpoint inside raises
-    an exception until the scope is left.
+    an exception until the scope is left, also in ``finally`` blocks and after the exception was
+    caught. The scope catches that exception, and the code after the block continues.
+
+    Attributes:
+        shield: whether the block is protected from the cancellation of the scopes around it. The
+            scope's own deadline still applies.
     """
 
     shield: bool
@@ -55,7 +63,10 @@ class CancelScope(Protocol):
         ...
 
     def cancel(self, reason: str | None = None) -> None:
-        """Cancel all work inside the scope."""
+        """Cancel all work inside the scope.
+
+        This returns at once, and may be called again. The tasks notice it at their checkpoints.
+        """
         ...
 
     def __enter__(self) -> Self: ...
@@ -85,7 +96,15 @@ class Nursery(Protocol):
         ...
 
     def start_soon(self, async_fn: AsyncFunction, *args: Any, name: str | None = None) -> None:
-        """Start ``async_fn(*args)`` as a child task, without waiting for it."""
+        """Start ``async_fn(*args)`` as a child task, without waiting for it.
+
+        An exception of the task cancels the other tasks, and is raised at the end of the nursery's
+        block. Only the cancel scopes around that block apply to the task, and not those around this
+        call.
+
+        Raises:
+            RuntimeError: the nursery's block has ended. The task was not started.
+        """
         ...
 
     def call(self, function: Callable[..., T], *args: Any) -> T:
@@ -97,7 +116,15 @@ class Nursery(Protocol):
         ...
 
     async def start(self, async_fn: AsyncFunction, *args: Any, name: str | None = None) -> Any:
-        """Start a child task, and return the value that it passes to ``task_status.started``."""
+        """Start a child task, and return the value that it passes to ``task_status.started``.
+
+        The function gets a `TaskStatus` as its argument ``task_status``. Until it calls
+        `TaskStatus.started`, its exceptions are raised here, without a group, and cancelling this
+        call cancels it. Afterwards it is like a task from `start_soon`.
+
+        Raises:
+            RuntimeError: the task has returned without calling `TaskStatus.started`.
+        """
         ...
 
 

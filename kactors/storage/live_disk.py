@@ -43,7 +43,7 @@ class LiveDisk:
         root: the root directory, which is created if necessary.
         inline_sync: whether syncs of little data run on the event loop itself, which saves
             two changes of thread but blocks all other tasks meanwhile. By default that
-            depends on the latest sync times of the disk, see `SyncExecutor`.
+            depends on the latest sync times of the disk.
 
     Raises:
         DiskInUseError: another disk, probably another process, has the directory open.

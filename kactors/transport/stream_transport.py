@@ -184,8 +184,7 @@ class StreamTransport(ABC):
     def watch_lives(self, tell: LifeOver) -> None:
         """Call ``tell`` when an incarnation of a host in the address book ends.
 
-        This is detected by reconnecting, which happens as soon as a host has closed a connection:
-        see `kactors.transport.routes`.
+        This is detected by reconnecting, which happens as soon as a host has closed a connection.
         """
         self._departures.tell = tell
 

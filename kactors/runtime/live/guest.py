@@ -159,7 +159,10 @@ def start_guest_run(
 ) -> GuestRun:
     """Run ``async_fn(*args)`` on the first host of a live world, on the running asyncio loop.
 
-    For the arguments see `kactors.runtime.live.run`.
+    Args:
+        host: the name of that host.
+        disk: its disk, if it needs one.
+        seed: the seed of the hosts' random streams; random by default.
 
     Raises:
         RuntimeError: no asyncio loop is running, or it already has a guest.

@@ -45,18 +45,26 @@ class ByteStream(Protocol):
     async def send_all(self, data: bytes) -> None:
         """Send ``data``; wait while the other side does not keep up.
 
+        When this returns, the data has not necessarily arrived. If it raises an error or is
+        cancelled, any part of the data may have been sent, and you cannot find out which, so close
+        the stream.
+
         Raises:
             StreamBroken: the connection was reset, or nothing has arrived for too long.
             StreamClosed: this side has closed.
+            StreamBusy: another task is waiting to send. Under TLS, senders take turns instead.
         """
         ...
 
     async def receive_some(self, max_bytes: int | None = None) -> bytes:
         """Return what has arrived, at least one byte; ``b""`` once the other side has ended.
 
+        If the call is cancelled, no data is lost.
+
         Raises:
             StreamBroken: the connection was reset, or nothing has arrived for too long.
             StreamClosed: this side has closed.
+            StreamBusy: another task is waiting to receive.
         """
         ...
 

@@ -16,7 +16,7 @@ def network_of(host: Host) -> StreamNetwork:
     """Return the network of a host of either world; in an actor, ``network_of(self.host)``.
 
     Raises:
-        NoNetwork: the host is one of a bare `Simulation`.
+        NoNetwork: the host is one of a bare ``Simulation``.
     """
     machine: Any = host
     if getattr(machine, "network", None) is None:
@@ -37,14 +37,39 @@ def network_of(host: Host) -> StreamNetwork:
 async def connect(
     host: str, port: int, *, tls: ssl.SSLContext | None = None, server_name: str | None = None
 ) -> ByteStream:
-    """Open a connection from the host on which this task runs; see `StreamNetwork.connect`."""
+    """Open a TCP connection from the host on which this task runs.
+
+    There is no argument for a timeout: use `kactors.runtime.fail_after`.
+
+    Args:
+        host: a name or an address.
+        tls: a client's context, for a connection under TLS.
+        server_name: the name that the certificate must contain; by default ``host``.
+
+    Raises:
+        ConnectionRefused: nothing listens at the port.
+        ConnectionTimedOut: there is no answer, in a simulation for 127 seconds.
+        HostNotFound: the name is unknown.
+        TlsHandshakeFailed: the TLS handshake has failed.
+    """
     return await network_of(current_host()).connect(host, port, tls=tls, server_name=server_name)
 
 
 async def listen(
     port: int, *, host: str | None = None, tls: ssl.SSLContext | None = None
 ) -> Listener:
-    """Listen on a port of the current task's host; see `StreamNetwork.listen`."""
+    """Listen on a TCP port of the host on which this task runs.
+
+    Args:
+        port: the port, or 0 for any that is free.
+        host: the address to listen at. By default a live host listens at 127.0.0.1 only, and a
+            simulated one at all of its addresses.
+        tls: a server's context, for connections under TLS.
+
+    Raises:
+        AddressInUse: another listener has the port.
+        HostNotFound: the address is not this host's.
+    """
     return await network_of(current_host()).listen(port, host=host, tls=tls)
 
 
