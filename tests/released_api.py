@@ -1,8 +1,10 @@
 """The Python interface that the releases showed, as text, compared with today's.
 
 Shown is what the pages of a release (README, manual, guides, scenarios) import or name, what its
-packages export, and what these return. A line without an indent is a module. Those below it are its
-names, with the members of a class after it::
+packages export, what these return, and the entries of the API reference with their members.
+
+A line without an indent is a module. Those below it are its names, with the members of a class
+after it::
 
     api.fields
      selects(selector obj strict=)
@@ -69,6 +71,27 @@ class Shown:
                 value = getattr(import_module(module_name), name)
                 place = self.returned.get(getattr(value, "__module__", ""), {})
                 self.modules[module_name][name] |= place.pop(getattr(value, "__name__", ""), set())
+        self._add_api_reference()
+
+    def _add_api_reference(self) -> None:
+        """Add the classes of the API reference, with the members that it lists."""
+        from tools.python_api import entries, shown_attributes, shown_members
+
+        for entry in entries():
+            if entry.directive not in {"autoclass", "autoexception"}:
+                continue
+            module = entry.path.rpartition(".")[0]
+            # The reference tells programs to import errors, even from internal modules.
+            is_imported = entry.name in self.modules.get(module, {}) or issubclass(
+                entry.value, BaseException
+            )
+            modules = self.modules if is_imported else self.returned
+            members = modules.setdefault(module, {}).setdefault(entry.name, set())
+            members.update(shown_members(entry.value))
+            # An attribute that only some other method sets could not be looked for later.
+            members.update(
+                name for name in shown_attributes(entry.value) if _has(entry.value, name)
+            )
 
     def _read_pages(self, tree: Path) -> set[tuple[str, str]]:
         """Return what the pages import or name, and note the attributes that their code uses."""
@@ -370,6 +393,7 @@ def _differences(
 
 if __name__ == "__main__":
     record = Path(__file__).with_suffix(".txt")
+    sys.path.insert(0, str(record.parents[1]))  # for `tools`
     heading, earlier = record.read_text().split("\n", 1)
     release = "\n".join(Shown(record.parents[1]).lines())
     record.write_text("\n".join((heading, *merged((earlier, release)), "")))

@@ -19,10 +19,15 @@ INTERNAL: Final = {
     "actors:StreamWriter": """__init__ scope heard between unconfirmed welcome end fail on_credit
         on_resend on_break on_round ending announced repeat on_retry""",
     "actors:System": """__init__ cells kept_down outgoing large_answers silent run
-        silence forget note activity life_begins life_ends asking""",
+        silence forget note activity life_begins life_ends asking processes fetches family
+        shutdown_deadline on_shutdown unfinished is_ending start_in earlier_lives pending""",
     "actors:Timer": "__init__ run",
     "actors:World": "on_end services fault_checks host_name",
-    "actors:WorldHost": "__init__ on_program deployment_numbers",
+    "actors:WorldHost": "__init__ on_program deployment_numbers needs_shutdown is_shutting_down",
+    "actors.world_host:Machine": "boot start",
+    "programs:Program": """process executable spares unnoticed assertions ended_at_start on_start
+        on_exit changed_variables may_exit has_process is_stopping key provide hints limits sync
+        live stop warn_of_replaced_files""",
     "runtime:Clock": "__init__ local_ns true_ns_of",
     "runtime:GuestRun": "__init__ main finish",
     "runtime:Nursery": "call",
@@ -30,6 +35,7 @@ INTERNAL: Final = {
     "faults:Fault": "key injected_into resolved rules settings rule change",
     "faults:FaultPlan": "injected_into of_hosts parts complement milder",
     "faults:For": "ns",
+    "faults.injector:Injector": "arm replace_unarmed heal_begun next_ns unhealed_since_ns outgrown",
     "faults:Until": "ns",
     "faults:When": "delay_ns",
     "replication:Replica": """send_to_member role_changed applied ticked on_raft_messages
@@ -54,6 +60,8 @@ INTERNAL: Final = {
     "scenario:Eventually": "is_late",
     "scenario:History": "__init__",
     "scenario:Listers": "runs_at",
+    "scenario.runner.outcome:Outcome": """finding_of fault_evidence with_warnings beginning_with
+        acceptance""",
     "scenario:Pending": "pending_pods",
     "scenario:Scenario": "image_paths",
     "scenario:Storm": "gusts",

@@ -42,7 +42,6 @@ GENERATORS: Final = {
     "commands": "tools.command_reference:commands",
     "costs": "tools.refresh_docs:table_of_costs",
     "glossary": "tools.refresh_docs:glossary",
-    "python api": "tools.python_api:as_markdown",
 }
 
 _COPY: Final = re.compile(

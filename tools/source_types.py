@@ -66,6 +66,15 @@ def _origins(module: str) -> dict[str, str]:
 
 
 @cache
+def value_in(module: str, name: str) -> Any:
+    """Return what a name means in a module, also if only type checkers import it; else None."""
+    value = getattr(import_module(module), name, None)
+    if value is None and name in _origins(module):
+        return getattr(import_module(_origins(module)[name]), name, None)
+    return value
+
+
+@cache
 def _is_public(module: str, name: str) -> bool:
     """Return whether a name of a module is exported, and not merely spelled like one that is."""
     value = getattr(import_module(module), name, None)
@@ -122,6 +131,7 @@ def parameter_types(function: Any) -> dict[str, str]:
     return types
 
 
+@cache
 def field_types(owner: type) -> dict[str, str]:
     """Return the types of the annotated attributes of a class and of its bases."""
     types = {}

@@ -1,46 +1,86 @@
-"""The reference of the Python API is complete; `test_pages` checks that it is current."""
+"""The API reference has an entry for each public name; `tox -e docs` checks its links."""
 
 import inspect
 import re
+from collections import Counter
+from importlib import import_module
+
+import pytest
 
 from kactors import PUBLIC_MODULES
+from kactors.actors import Actor, StreamReader
+from kactors.faults import Cut
 from kactors.interpreter.exports import exported_names
+from kactors.scenario import Scenario
 from tools.internal_members import internal_members
-from tools.python_api import docstring_as_markdown
+from tools.python_api import (
+    PAGES,
+    entries,
+    path_of,
+    section_items,
+    shown_attributes,
+    shown_members,
+)
 from tools.refresh_docs import DOCS
+from tools.source_types import field_types, parameter_types
+
+pytestmark = pytest.mark.slow  # they import every public name
 
 
-def test_every_exported_name_is_in_the_section_of_its_module():
-    _, *parts = re.split(
-        r"(?m)^## `(.+)`$", (DOCS / "reference/python_api.md").read_text(encoding="utf-8")
+def test_each_public_module_has_a_page_that_the_index_lists():
+    index = (DOCS / "reference/python_api.md").read_text(encoding="utf-8")
+
+    assert {entry.page for entry in entries()} == set(PUBLIC_MODULES)
+    assert sorted(re.findall(r"\(python/(\w+\.rst)\)", index)) == sorted(
+        page.name for page in PAGES.iterdir()
     )
-    sections = dict(zip(parts[::2], parts[1::2], strict=True))
-
-    assert sorted(sections) == sorted(PUBLIC_MODULES)
-    for module, text in sections.items():
-        assert [name for name in exported_names(module) if f"`{name}`" not in text] == []
 
 
-def entry(name):
-    text = (DOCS / "reference/python_api.md").read_text(encoding="utf-8")
-    return text.partition(f"### `{name}`\n")[2].partition("\n#")[0]
+@pytest.mark.parametrize("module_name", PUBLIC_MODULES)
+def test_every_exported_name_has_an_entry(module_name):
+    """A name that several modules export has its entry on the page of one of them."""
+    module = import_module(module_name)
+    documented = {(entry.name, id(entry.value)) for entry in entries() if entry.is_exported}
+    missing = [
+        name
+        for name in exported_names(module_name)
+        if (name, id(getattr(module, name))) not in documented
+    ]
+
+    assert missing == [], f"add them to the module's page in {PAGES}"
 
 
-def test_parameters_fields_and_results_have_their_types():
-    assert "`async receive_within(seconds: float) -> EventT | None`" in entry("StreamReader")
-    assert "`target: Address`" in entry("StreamReader")
-    assert "heartbeat: float = 10.0" in entry("StreamTiming")
+def test_nothing_is_described_twice():
+    described = [entry for entry in entries() if entry.directive != "data"]
+    counts = Counter((entry.name, id(entry.value)) for entry in described)
+
+    assert [name for (name, _), count in counts.items() if count > 1] == []
 
 
-def test_an_internal_type_alias_is_spelled_out():
-    assert "goals: tuple[Always | Eventually, ...] = ()" in entry("Scenario")
-    assert "`ref(target: Address | str | Ref, " in entry("System")
+def test_a_name_leads_to_the_entry_of_what_its_module_means():
+    def path(name, module):
+        return path_of(name, module, "kactors.actors")
+
+    assert path("Request", "kactors.actors.actor") == "kactors.actors.Request"
+    assert path("Restart", "kactors.faults.host") == "kactors.faults.Restart"
+    assert path("World.call", "kactors.runtime.functions") == "kactors.actors.World.call"
+    assert path("Entity.request", "kactors.entities.entity") == "kactors.actors.Actor.request"
+    assert path("kactors.wire.remote_error", "kactors") == "kactors.actors.remote_error"
+    assert path("Outgoing.request", "kactors.actors.reference") is None
+    assert path("Kind", "kactors.transport.envelope") is None  # not that of Raft's schedules
+
+
+def test_types_are_those_of_the_source_with_internal_aliases_spelled_out():
+    assert parameter_types(StreamReader.receive_within)["return"] == "EventT | None"
+    assert parameter_types(Actor.ref)["target"] == "Address | str | Ref"
+    assert field_types(Scenario)["goals"] == "tuple[Always | Eventually, ...]"
 
 
 def test_internal_members_are_left_out_also_of_subclasses():
-    assert not re.search(r"`(heard|on_envelope)\b|class StreamReader", entry("StreamReader"))
-    assert "class Cut(" in entry("Cut")
-    assert "`rules" not in entry("Cut")
+    assert list(shown_attributes(StreamReader)) == ["target"]
+    assert "receive" in shown_members(StreamReader)
+    assert "on_envelope" not in shown_members(StreamReader)
+    assert "rules" not in shown_members(Cut)
 
 
 def test_every_member_that_is_listed_as_internal_exists():
@@ -48,31 +88,33 @@ def test_every_member_that_is_listed_as_internal_exists():
         classes = [owner]
         for known in classes:
             classes += known.__subclasses__()
-        return any(hasattr(known, name) for known in classes) or (
-            f"self.{name}" in inspect.getsource(owner)
+        return (
+            any(hasattr(known, name) for known in classes)
+            or name in described_attributes(owner)
+            or f"self.{name}" in inspect.getsource(owner)
         )
+
+    def described_attributes(owner):
+        docstrings = [base.__doc__ for base in owner.__mro__]
+        return {name for text in docstrings for name, _ in section_items(text, "Attributes")}
 
     listed = [(owner, name) for owner, names in internal_members().items() for name in names]
     assert [(owner, name) for owner, name in listed if not exists(owner, name)] == []
 
 
-def test_the_sections_of_a_docstring_become_lists_and_code():
-    docstring = """Return the ``sum``.
+def test_the_items_of_a_section_are_read_with_their_continuations():
+    docstring = """A pair.
 
-    Args:
-        left: the first
-            number.
+    Attributes:
+        left, right: the two
+            numbers.
+        name: its name.
 
     Raises:
-        ValueError: it is negative.
-
-    Example:
-        >>> add(1)
-        1
+        ValueError: one is negative.
     """
-    assert docstring_as_markdown(docstring) == [
-        "Return the `sum`.",
-        "- `left`: the first number.",
-        "- Raises `ValueError`: it is negative.",
-        "```text\n>>> add(1)\n1\n```",
-    ]
+    assert dict(section_items(docstring, "Attributes")) == {
+        "left": "the two numbers.",
+        "right": "the two numbers.",
+        "name": "its name.",
+    }
