@@ -311,7 +311,8 @@ class Actor(AsyncioUser):
         """Call the plain function ``function(*args)`` once, after a delay in seconds.
 
         The call is not made if `Timer.cancel` is called first, or if the actor stops or fails. An
-        exception of the function makes the actor fail, and so does an ``async`` function.
+        exception of the function makes the actor fail. An ``async`` function ends the run with a
+        `HandlerError` when it is due; pass `start_soon` and that function instead.
 
         Raises:
             ValueError: ``seconds`` is negative or not a number.

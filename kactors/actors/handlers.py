@@ -85,7 +85,8 @@ def serves(function: FunctionT) -> FunctionT:
 
     A `remote_error` that the handler raises is raised in the caller, and the actor keeps running.
     Any other exception makes the actor fail, and the caller gets `ActorFailedError`. That includes
-    a subclass of a remote error that is not declared itself, and an exception group from a nursery.
+    a subclass of a remote error that is not declared itself, an exception group from a nursery, and
+    the `kactors.runtime.TooSlowError` of a timeout.
 
     A method of the wrong form is reported by a `HandlerError`, at the latest when the actor starts.
     """

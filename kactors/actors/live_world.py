@@ -80,7 +80,8 @@ class LiveWorld:
 
     Raises:
         GaveUpError: every host has given up; raised by the ``async with`` block.
-        AssertionError: an assertion in an actor has failed; raised by the block.
+        AssertionError: an assertion in an actor has failed. The block raises it, in an
+            `ExceptionGroup` if there are other errors too.
         PolicyError: ``shutdown_seconds`` is negative.
 
     Example:

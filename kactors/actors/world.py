@@ -43,8 +43,8 @@ class World:
 
     Virtual time passes only within `call`, `run_for`, `run_until` and `wait_for_port`. They are
     plain methods, which must not be called from a task of the world. They raise any
-    `AssertionError` of an actor. Other failures of actors only cause restarts, and if a supervisor
-    gives up, its host goes down without an exception: check `given_up`.
+    `AssertionError` or `HandlerError` of an actor. Other failures of actors only cause restarts. If
+    a supervisor gives up, its host goes down without an exception: check `given_up`.
 
     Args:
         seed: the seed from which all random decisions are derived.
@@ -348,8 +348,8 @@ class World:
 
         Raises:
             UnknownHostError: a fault names a host that has not been added.
-            UnsupportedFaultError: this world cannot cause a fault, such as one of pods without a
-                cluster.
+            UnsupportedFaultError: this world cannot cause a fault. For some faults, such as those
+                of a disk, this is found only when they start.
 
         Example:
             >>> from kactors.actors import World
