@@ -32,8 +32,9 @@ from tools.source_types import field_types, parameter_types, value_in
 
 _DEFAULT_LONGEST: Final = 40
 _REFERENCE: Final = re.compile(r"(?P<see>\b[Ss]ee\s+)?(?<![`:\w])`(?P<name>[A-Za-z_][\w.]*)`(?!`)")
+_CODE: Final = re.compile(r"``(.+?)``", re.DOTALL)
 _RAISES: Final = re.compile(r"(?<=:raises )[\w., ]+(?=:)")
-_NAME_IN_TYPE: Final = re.compile(r"'[^']*'|[A-Za-z_][\w.]*")
+_NAME_IN_TYPE: Final = re.compile(r"Literal\[.*?\]|[A-Za-z_][\w.]*")
 #: The prefix of a name that has no entry and is shown without a link, such as ``Callable``.
 _UNLINKED: Final = "unlinked."
 
@@ -101,7 +102,7 @@ def _linked_type(annotation: str, scope: _Scope) -> _Source:
     """Return an annotation with full paths, of which Sphinx shows the last part (``~``)."""
 
     def linked(name: re.Match[str]) -> str:
-        if name[0] in {"None", "Literal", "True", "False"} or name[0].startswith("'"):
+        if name[0] == "None" or name[0].startswith("Literal["):
             return name[0]
         module = scope.module_of(name[0])
         path = None if hasattr(builtins, name[0]) else path_of(name[0], module, scope.page)
@@ -321,6 +322,8 @@ def _convert_docstring(
         text = _constant_docstring(path, value)
     # As an extension, napoleon would take the words before a colon for the type of a property.
     text = str(napoleon.GoogleDocstring(text, napoleon.Config(), what="function"))
+    # In reStructuredText, code cannot begin or end with a space.
+    text = _CODE.sub(lambda code: f"``{code[1].strip()}``", text)
     text = _REFERENCE.sub(lambda match: _linked_name(match, scope), text)
     text = _RAISES.sub(lambda match: _linked_errors(match, scope), text)
     lines[:] = [*text.splitlines(), ""]
