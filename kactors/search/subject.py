@@ -47,7 +47,7 @@ class SubjectOutcome(Protocol):
     * ``faults``: a `kactors.faults.injector.Counts` for each kind of fault. By default, the faults
       of the plans that the run has injected are counted.
     * ``limits``: sentences about what was not tested, which become warnings, such as those of
-      `Simulation.limits_met`.
+      ``Simulation.limits_met``.
     * ``coverage``: a whole `kactors.evidence.verdict.Coverage`, for an outcome that knows more
       about what it has tested.
     * ``probes``: the number of times that the run has reached each interesting state, by name.

@@ -150,13 +150,25 @@ class DumpedCluster:
     def lose(
         self, nodes: str, seconds: float, *, on_progress: Progress | None = None
     ) -> OutageReport:
-        """Return the effects of a loss of nodes; see `kactors.whatif.simulation.lose`."""
+        """Simulate a power failure of nodes for some seconds, and return its effects on workloads.
+
+        Raises:
+            WhatIfError: there are no such nodes, or the dump cannot be run.
+        """
         return lost(self, nodes, seconds, on_progress)
 
     def drain(
         self, node: str, *, patience_s: float = 600.0, on_progress: Progress | None = None
     ) -> DrainReport:
-        """Return the progress of a drain over time; see `kactors.whatif.simulation.drain`."""
+        """Simulate ``kubectl drain --ignore-daemonsets``, and return its progress over time.
+
+        Args:
+            node: a node, or several, such as a zone, which are drained at once.
+            patience_s: the time limit of the drain. The report names the pods that are left then.
+
+        Raises:
+            WhatIfError: there is no such node, or the dump cannot be run.
+        """
         return drained(self, node, patience_s, on_progress)
 
 

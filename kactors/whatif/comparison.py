@@ -42,7 +42,7 @@ class Arrangement:
             the mean of all workloads.
         requested: the requested share of each resource besides CPU and memory, such as GPUs.
         fragmented: for each resource, the share of its free amount that is on nodes where a pod
-            does not fit; see `kactors.bench.traces.results.fragmentation`.
+            does not fit.
         notes: the assumptions.
     """
 

@@ -138,7 +138,7 @@ class Ready(Predicate):
 
 @classes.frozen(repr=False)
 class Pending(PodPredicate):
-    """Pods have not started. In `Always` without `until`, the run does not wait for them.
+    """Pods have not started. In `Always` without ``until``, the run does not wait for them.
 
     Attributes:
         prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.

@@ -48,7 +48,7 @@ class Load:
 
     Attributes:
         name: the name in reports, and of the clients' service account in the namespace
-            `default`, which has all permissions.
+            ``default``, which has all permissions.
         count: the number of clients; with ``pods_of``, for each pod.
         pods_of: the label ``app`` of pods. The clients then run as long as these pods do, on
             their nodes.

@@ -90,7 +90,7 @@ class Outcome:
         command: repeats the run, if its token is not enough: the faults were from another file.
         interrupted: the run was ended before its time; it did not hold, even without a violation.
         real_images: the images of pods whose containers were real programs.
-        explanations: the fates of the pods that `Options.why` names.
+        explanations: the fates of the pods that ``--why`` names.
         explanation: one explanation for those pods.
         pods: the fates of pods that ended, restarted or did not run since time 0.
         simulated_images: the images of the other pods outside ``kube-system``.

@@ -111,6 +111,9 @@ def run(
 ) -> RaftOutcome:
     """Run ``schedule``; the result is always the same.
 
+    A violated property raises no exception: it is the outcome's `RaftOutcome.violation`. Use
+    `survives` to get an exception.
+
     Args:
         schedule: the faults and settings.
         implementation: an adapter, a plain class, or a module that starts members.

@@ -61,7 +61,7 @@ class Scope:
         aimed: odd numbers are aimed storms, as in ``kactors raft hunt``; five of six for a Raft
             with its own I/O, whose random storms are costly. This is not the default, so that the
             numbers in users' tests and replay commands keep their schedules.
-        faults: the only kinds of faults; empty for all. See `schedules.fault_choice`.
+        faults: the only kinds of faults; empty for all.
         known: texts of failures to ignore; see `Schedule.known`.
         accepted: the ids of accepted findings and warnings, as for ``--accept``.
     """
@@ -265,6 +265,8 @@ def hunt(
     """Run schedules until one violates a property.
 
     What the runs could not check becomes a warning of the category `NotChecked`.
+
+    A violation raises no exception, so assert that `Hunt.found` is None.
 
     Args:
         seed: the seed of the series of schedules.

@@ -264,6 +264,9 @@ def simulate(
     ``world`` and the host's actor ``system`` if it has parameters with these names. A failure is
     reduced to the delays that it needs; see docs/guides/races.md.
 
+    If a run fails, the decorated test raises that run's own exception, with the seed in its report.
+    A run that exceeds ``timeout`` fails with an error that lists the waiting tasks.
+
     Args:
         seeds: their number; ``--kactors-runs`` wins.
         timing: that of the world; ``--kactors-timing`` wins.

@@ -43,7 +43,7 @@ class Policy:
     Attributes:
         packs: whether NodeResourcesFit prefers the fullest nodes, by all resources of the trace.
         backlog: whether to leave out attempts that must fail, which saves time and keeps the order
-            of the waiting pods; see `Backlog`.
+            of the waiting pods.
         ties: which of several best nodes is chosen: a ``random`` one, as by kube-scheduler, or the
             ``first`` that was looked at; None for the rule of the configuration.
         scheduler_name: the profile that schedules the pods, if the configuration has it.

@@ -41,7 +41,7 @@ _CODE: Final = (type, ModuleType, FunctionType, BuiltinFunctionType)
 
 
 class Replay:
-    """One replay of a trace; it is the player's `Cluster`.
+    """One replay of a trace; it is the player's ``Cluster``.
 
     Args:
         core: a scheduler that has not seen any object.

@@ -13,7 +13,7 @@ from typing import Final
 class Trait(StrEnum):
     """A promise of an implementation beyond the safety of Raft.
 
-    The rules of single steps need ``Implementation.meaning``; see `checks.rules`.
+    The rules of single steps need ``Implementation.meaning``.
     """
 
     #: It follows Figure 2 of the paper in each step, and answers with its next output.

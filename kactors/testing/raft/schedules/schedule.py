@@ -23,7 +23,7 @@ class _Named(Enum):
 
 
 class Kind(_Named):
-    """The kind of a fault. Each ends after its span; see `simulation.injector`.
+    """The kind of a fault. Each ends after its span.
 
     The names are those of `kactors.faults.names`. The values are the keys in JSON and replay files,
     and are shown nowhere else.
