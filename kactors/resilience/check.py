@@ -1,13 +1,28 @@
-"""The check of a release from its objects to its result."""
+"""Checks whether a release survives rollouts, drains and failures; this is ``kactors run CHART``.
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+A *release* is the set of objects that a chart, a kustomization or a folder of manifests installs.
+`Check` holds the options of the command, and `Check.run` takes these steps:
+
+1. It validates the objects as an API server would. The result is an `Intake`: the release, with
+   warnings about the objects that were left out.
+2. It chooses a simulated cluster for the release. Both together are an `Installation`.
+3. It installs the release, and runs each *event* (a rollout, a drain, the loss of a node, and so
+   on) in a copy of that cluster. The measurements are a `Trial`. Users see them as *the table*,
+   which has a row for each workload and a column for each event.
+4. It names the cause of each outage. One cause in one workload is a `Finding`.
+5. It proposes a patch for each finding, and verifies it with a further trial (`FixSearch`).
+
+A `Notice` is a finding or a warning with a stable id, which users can pass to ``--accept``. All
+results and errors pass through a `Redactor`, which masks the values of the release's Secrets.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import closing
 from typing import Final
 
 import attrs
 
 from kactors.api.dumps.dump import Dump
-from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.api.redaction import Redactor
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
@@ -20,13 +35,13 @@ from kactors.resilience.accept_rules import for_release
 from kactors.resilience.diagnosis.findings import Finding, findings_of
 from kactors.resilience.diagnosis.limits import Baseline, Limits
 from kactors.resilience.diagnosis.regressions import is_known, worse_cells
-from kactors.resilience.diagnosis.services import untested_services
+from kactors.resilience.diagnosis.untested import untested_parts
 from kactors.resilience.fixes.search import FixSearch
 from kactors.resilience.fixes.value_search import ValueSearch
 from kactors.resilience.inputs.intake import Intake, InvalidObjects, take_in
 from kactors.resilience.inputs.lifecycle import UPGRADE, Lifecycle
 from kactors.resilience.inputs.reading import UNREAD
-from kactors.resilience.inputs.release import Release, template_of
+from kactors.resilience.inputs.release import Release
 from kactors.resilience.inputs.resource_table import Table
 from kactors.resilience.inputs.sync_rules import deployer_of
 from kactors.resilience.report.masking import learn, mask_finding, mask_trial, masked_errors
@@ -37,15 +52,15 @@ from kactors.resilience.runs.events import ALL_EVENTS
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.sizing import like_dump, sized_for
 from kactors.resilience.runs.trial import Trial, cut_off, run_trial
-from kactors.resilience.terms import Severity, event_name
+from kactors.resilience.terms import Severity
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origins
-from kactors.scenario.script.helm import HelmFailed
 from kactors.search.error_locations import users_line
 
-#: Leaders renew their Leases half as often, which is most of the work of an idle cluster.
+#: Settings of the simulated control plane. Renewing Leases is most of the work of an idle cluster,
+#: so leaders do it half as often as by default.
 _KNOBS: Final = {"election.retry_period": 4.0}
-_DEFAULT_NAME: Final = "The release has the name `release`. To change that: --release NAME"
+_DEFAULT_NAME_NOTE: Final = "The release has the name `release`. To change that: --release NAME"
 
 
 class NoWorkloads(InvalidScenario):
@@ -59,18 +74,31 @@ class Check:
     Attributes:
         name: the name of the release in results, such as its path.
         namespace: the namespace of objects without one.
-        dump: the user's cluster; by default one is sized to fit.
-        events: the events to run.
-        lifecycle: the old release, and what a chart renders for an upgrade.
-        table: the effects of custom resources.
-        images: the paths of images whose containers are real programs.
-        assume, max_outage, max_lost, fail_on, fixes, strict: the values of these options.
+        kubernetes: the version of Kubernetes that is simulated.
+        detail: the simulation's level of detail, ``fast`` or ``exact``.
+        dump: the objects of the user's real cluster, whose nodes are then simulated. By default
+            the cluster is just large enough for the release.
+        events: the names of the events to run.
+        lifecycle: the other versions of the release (the old one that it replaces, and its chart's
+            output for an upgrade), and the tool that deploys it.
+        table: describes the objects that operators create for known custom resources. It is not
+            the table of results.
+        images: the paths of container images whose programs really run. The containers of all
+            other images are simulated.
+        assume: the values of ``--assume``, such as the time that a program needs to start.
+        max_outage, max_lost: the tolerated seconds of outage and share of lost calls, as typed.
+        acceptance: the findings and warnings that the user has accepted.
+        fail_on: the lowest severity that fails the check, or ``mistake``.
+        fixes: whether to search for fixes.
+        strict: whether warnings make the result inconclusive.
+        baseline: the result of an earlier check, with which this one is compared.
+        seed: the seed of all random choices.
         processes: the number of events that run at the same time.
-        ignored: sentences about input that was not read.
-        origins, old_origins: the file of each object, and of each one of the old release.
-        chart: the search for values in the chart from which the objects are, if there is one.
-        needs_workloads: whether a release without any is refused; otherwise its objects are
-            compared with the old ones, and nothing is run.
+        ignored: the warnings about input that was not read.
+        origins, old_origins: the file of each object, and of each object of the old release.
+        chart: finds the Helm values that have the effect of a patch; None if there is no chart.
+        needs_workloads: whether a release without workloads is an error. Otherwise its objects
+            are only compared with those of the old release, and no event is run.
     """
 
     name: str = "the release"
@@ -107,13 +135,17 @@ class Check:
         """Run all events against a release, and find and verify a fix for each finding.
 
         Args:
-            on_table: receives the result before the search for fixes.
+            objects: the manifests of the release.
+            progress: called with a description of the current activity. It returns True if the
+                user has asked to stop.
+            on_table: receives a preliminary result before the search for fixes, which takes long.
 
         Raises:
             InvalidScenario: an object or a setting is invalid, or there is no workload.
         """
         objects = list(objects)
         redactor = self._redactor(objects)
+        # `Boots` keeps a started, empty cluster, so that not every trial has to start one.
         with masked_errors(redactor), closing(Boots()) as boots:
             check, intake = self._with_deployer(objects)._prepared(objects)
             return check._run(intake, redactor, boots, progress, on_table)
@@ -125,6 +157,7 @@ class Check:
             return check._prepared(objects)[1].release
 
     def _redactor(self, objects: Sequence[Object]) -> Redactor:
+        """Return a redactor that knows the Secrets of all versions of the release."""
         # The namespace is in each patch, and is no secret even if no object names it.
         redactor = Redactor({"namespace": self.namespace})
         for version in (objects, self.lifecycle.previous or (), *self.lifecycle.upgrades.values()):
@@ -139,52 +172,79 @@ class Check:
         return attrs.evolve(self, lifecycle=attrs.evolve(lifecycle, deployer=deployer))
 
     def _prepared(self, objects: Iterable[Object]) -> tuple["Check", Intake]:
-        """Return the settings that apply to some objects, and their release."""
+        """Validate the objects; return the settings with which to go on, and the release."""
         try:
             intake = self._take_in(objects)
         except InvalidObjects as problem:
             if not self.lifecycle.is_chart:
                 raise
-            # Without these objects, events would only show the consequences of their absence.
-            refused = tuple(refusal.subject for refusal in problem.refusals)
-            warning = "the chart does not install, so no event was run, and nothing is accepted"
-            intake = Intake(
-                Release((), left_out=refused),
-                warnings=(Notice("chart-not-installed", warning),),
-                refusals=(*problem.refusals,),
-            )
-            lifecycle = Lifecycle(deployer=self.lifecycle.deployer)
-            texts = tuple(rule for rule in self.acceptance.rules if isinstance(rule, WarningText))
-            check = attrs.evolve(
-                self,
-                lifecycle=lifecycle,
-                assume=(),
-                max_outage=(),
-                max_lost=(),
-                acceptance=Acceptance(texts),
-            )
-            return check, intake
+            # Invalid manifests are an error in the input, but a chart that renders them has a bug,
+            # which is reported as a finding.
+            return self._for_invalid_chart(problem)
         if self.needs_workloads and not intake.release.has_pods:
-            # Scripts let an application without pods pass, so these must not look like one.
-            gaps = [one for one in self.ignored if one.code in {*UNREAD, "part-not-built"}]
-            if intake.release.custom.workloads:
-                gaps += intake.release.custom.warnings()
-            if gaps := [gap for gap in gaps if not self.acceptance.accepts(gap, "warning")]:
-                reasons = "; ".join(gap.with_id for gap in gaps)
-                raise InvalidScenario(f"{self.name} cannot be checked: {reasons}")
-            kinds = [
-                obj["kind"] + " with 0 replicas" * (field(obj, "spec", "replicas") == 0)
-                for obj in intake.given
-            ]
-            kinds.sort(key=lambda kind: not kind.endswith("replicas"))  # a long list is cut off
-            raise NoWorkloads(
-                f"{self.name} has no Deployment, StatefulSet, DaemonSet or pod that keeps running"
-                + (f", only {listed(kinds)}" if kinds else ": it is empty")
-                + "".join(f"; {sentence}" for sentence in dict.fromkeys(map(str, self.ignored)))
-            )
+            raise self._no_pods_error(intake)
         return self, intake
 
+    def _for_invalid_chart(self, problem: InvalidObjects) -> tuple["Check", Intake]:
+        """Return settings and an empty release, which only report the objects that were refused.
+
+        Events without these objects would only show the consequences of their absence.
+        """
+        refused = tuple(refusal.subject for refusal in problem.refusals)
+        warning = (
+            "the chart does not install, so no event was run, and no finding is accepted: correct "
+            "the objects that the API server refuses"
+        )
+        intake = Intake(
+            Release((), left_out=refused),
+            warnings=(Notice("chart-not-installed", warning),),
+            refusals=tuple(problem.refusals),
+        )
+        # The options that may name workloads are dropped, because the empty release has none.
+        warning_rules = [rule for rule in self.acceptance.rules if isinstance(rule, WarningText)]
+        check = attrs.evolve(
+            self,
+            lifecycle=Lifecycle(deployer=self.lifecycle.deployer),
+            assume=(),
+            max_outage=(),
+            max_lost=(),
+            acceptance=Acceptance(tuple(warning_rules)),
+        )
+        return check, intake
+
+    def _no_pods_error(self, intake: Intake) -> InvalidScenario:
+        """Return the error for a release without pods.
+
+        Callers may let `NoWorkloads` pass as harmless. So it is not used if the pods may be in a
+        part of the input that could not be read.
+        """
+        unread_codes = {*UNREAD, "part-not-built"}
+        gaps = [warning for warning in self.ignored if warning.code in unread_codes]
+        if intake.release.custom.workloads:  # only an operator would create their pods
+            gaps += intake.release.custom.warnings()
+        gaps = [gap for gap in gaps if not self.acceptance.accepts(gap, "warning")]
+        if gaps:
+            reasons = "; ".join(gap.with_id for gap in gaps)
+            return InvalidScenario(f"{self.name} cannot be checked: {reasons}")
+
+        scaled_to_zero, other_kinds = [], []
+        for obj in intake.given:
+            if field(obj, "spec", "replicas") == 0:
+                scaled_to_zero.append(f"{obj['kind']} with 0 replicas")
+            else:
+                other_kinds.append(obj["kind"])
+        text = f"{self.name} has no Deployment, StatefulSet, DaemonSet or pod that keeps running"
+        if intake.given:
+            # `listed` cuts off a long list, so the likeliest explanation comes first.
+            text += f", only {listed(scaled_to_zero + other_kinds)}"
+        else:
+            text += ": it is empty"
+        for warning_text in dict.fromkeys(map(str, self.ignored)):
+            text += f"; {warning_text}"
+        return NoWorkloads(text)
+
     def _take_in(self, objects: Iterable[Object]) -> Intake:
+        """Validate objects with these settings, and return them as a release."""
         return take_in(
             objects,
             namespace=self.namespace,
@@ -203,25 +263,30 @@ class Check:
         progress: Progress,
         on_table: Callable[[Result], None],
     ) -> Result:
+        """Run the events, diagnose the outages, and search for fixes; see `run`."""
         installation = self._installation(intake)
         limits = Limits.parse(self.max_outage, self.max_lost, intake.release)
         acceptance = for_release(self.acceptance, intake.release, redactor.mask)
-        phases = iter(["the events"])
-        unfinished: list[Notice] = []
+        unfinished: list[Notice] = []  # the warnings about work that was interrupted
+        is_first_trial = True
 
-        def run(version: Installation, kinds: Collection[str]) -> Trial:
-            phase = next(phases, "verifying fixes")
-            if self.chart and self.chart.found:  # each rendering may have new random passwords
+        # The search for fixes calls these two functions again, for each patched release.
+        def run(version: Installation, event_kinds: Collection[str]) -> Trial:
+            nonlocal is_first_trial
+            phase = "the events" if is_first_trial else "verifying fixes"
+            is_first_trial = False
+            # The search for values renders the chart again, which may generate new passwords.
+            if self.chart and self.chart.found:
                 learn(redactor, self.chart.source.objects)
             trial = run_trial(
                 version,
-                kinds,
+                event_kinds,
                 seed=self.seed,
                 processes=self.processes,
                 boots=boots,
                 progress=lambda activity: progress(f"{phase}: {activity}"),
             )
-            unfinished.extend(one.reworded(f"{phase}: {one}") for one in trial.cut_off)
+            unfinished.extend(warning.reworded(f"{phase}: {warning}") for warning in trial.cut_off)
             mask_trial(redactor, trial)
             return trial
 
@@ -237,11 +302,15 @@ class Check:
 
         if intake.release.has_pods:
             trial = run(installation, self.events)
-        else:
-            trial = Trial(installation, () if self.needs_workloads else (UPGRADE,))
+        elif self.needs_workloads:  # the chart does not install
+            trial = Trial(installation, kinds=())
+        else:  # nothing is run, but the diagnosis compares the objects with the old ones
+            trial = Trial(installation, kinds=(UPGRADE,))
         try:
             findings = diagnose(trial)
-        except KeyboardInterrupt:  # also the time limit; without this step, all runs are in vain
+        except KeyboardInterrupt:
+            # Ctrl-C and the time limit both arrive as this exception. Without findings the runs
+            # would be wasted, so the diagnosis gets a second attempt.
             findings = diagnose(trial)
         fix_search = FixSearch(
             findings,
@@ -255,21 +324,22 @@ class Check:
         )
         result = self._result(intake, trial, findings, fix_search, acceptance, redactor=redactor)
 
-        def so_far(*, interrupted: bool) -> Result:
+        # The search for fixes adds to `findings` and `unfinished` while it runs.
+        def result_so_far(*, interrupted: bool) -> Result:
             untested = (*result.untested, *unfinished)
             return attrs.evolve(
                 result, findings=_worst_first(findings), untested=untested, interrupted=interrupted
             )
 
         try:
-            on_table(so_far(interrupted=progress("the events: done")))
+            on_table(result_so_far(interrupted=progress("the events: done")))
             if trial.is_complete and self.fixes:
                 fix_search.search()
         except KeyboardInterrupt as interrupt:
-            fix_search.final = None  # it may be of a release without the latest fixes
+            fix_search.final = None  # the trial with all fixes may lack the latest ones
             unfinished.append(cut_off("the search for fixes", users_line(interrupt)))
-            return so_far(interrupted=True)
-        return so_far(interrupted=progress("done"))
+            return result_so_far(interrupted=True)
+        return result_so_far(interrupted=progress("done"))
 
     def _result(
         self,
@@ -281,10 +351,17 @@ class Check:
         *,
         redactor: Redactor,
     ) -> Result:
+        """Assemble the result of the first trial, with all warnings and assumptions."""
         installation = trial.installation
-        simulated = filter(installation.is_simulated, intake.release.workloads)
-        has_default_name = self.chart is not None and self.chart.options.release == "release"
-        baseline, has_pods = self.baseline, intake.release.has_pods
+        assumptions: list[str] = []
+        if intake.release.has_pods:
+            simulated = filter(installation.is_simulated, intake.release.workloads)
+            assumptions += installation.assumptions.sentences(simulated)
+        assumptions += installation.sentences()
+        assumptions += intake.assumptions
+        if self.chart is not None and self.chart.options.release == "release":
+            assumptions.append(_DEFAULT_NAME_NOTE)
+        baseline = self.baseline
         return Result(
             name=self.name,
             seed=self.seed,
@@ -293,14 +370,13 @@ class Check:
             findings=_worst_first(findings),
             fix_search=fix_search,
             regressions=dict(worse_cells(trial, findings, baseline)) if baseline else None,
-            untested=(*self.ignored, *intake.warnings, *self._untested(trial, findings)),
-            acceptance=acceptance,
-            assumptions=(
-                *(installation.assumptions.sentences(simulated) if has_pods else ()),
-                *installation.sentences(),
-                *intake.assumptions,
-                *[_DEFAULT_NAME] * has_default_name,
+            untested=(
+                *self.ignored,
+                *intake.warnings,
+                *untested_parts(trial, findings, self.events),
             ),
+            acceptance=acceptance,
+            assumptions=tuple(assumptions),
             origins=self.origins,
             old_origins=self.old_origins,
             redactor=redactor,
@@ -309,6 +385,7 @@ class Check:
         )
 
     def _installation(self, intake: Intake) -> Installation:
+        """Return the release with its cluster, the assumptions, and the images that really run."""
         release = intake.release
         cluster = sized_for(release) if self.dump is None else like_dump(self.dump, release)
         assumptions = Assumptions.parse(self.assume, release)
@@ -321,78 +398,28 @@ class Check:
         installation = Installation(release, cluster, assumptions, lifecycle=lifecycle)
         if not self.images:
             return installation
-        from kactors.images import load_images
+        from kactors.images import load_images  # most checks need not pay for this import
 
         images = load_images(self.images)
 
         def is_real(name: str) -> bool:
             image = images.find(name)
+            # A stand-in is Python code that imitates the program of an image.
             return image is not None and not image.stand_in
 
         return attrs.evolve(installation, images=self.images, is_real=is_real)
 
-    def _untested(self, trial: Trial, findings: Sequence[Finding]) -> Iterator[Notice]:
-        """Yield a sentence for each part of the release that the events did not test."""
-        installation = trial.installation
-        release = installation.release
-        yield from trial.warnings
-        yield from trial.doubts
-        for _, failure in trial.failures:
-            if (failure.reason, failure.obj["kind"]) == ("not-ready", "Job"):
-                text = f"the check went on although a Job did not succeed: {HelmFailed([failure])}"
-                yield Notice("job-not-finished", text, name=name_of(failure.obj))
-        yield from untested_services(release)
-        yield from installation.warnings()
-        yield from _untested_workloads(trial, findings, self.events)
-        if left_out := [event_name(event) for event in trial.columns if event not in self.events]:
-            yield Notice(
-                "events-not-selected", f"these events were not selected: {', '.join(left_out)}"
-            )
-        if "zone-loss" in self.events and len({n.zone for n in installation.cluster.nodes}) == 1:
-            yield Notice(
-                "single-zone", "the loss of a zone was not tested, because the cluster has only one"
-            )
-        if self.images:
-            yield from _unused_images(installation)
-
 
 def _worst_first(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Return findings in the order of the report."""
+
     def urgency(finding: Finding) -> tuple[object, ...]:
-        standing = not finding.was_hidden, not finding.is_accepted, finding.is_mistake
-        return *standing, -finding.severity.rank, finding.weight
+        return (
+            not finding.was_hidden,  # a hidden finding shows only after another one is fixed
+            not finding.is_accepted,
+            finding.is_mistake,  # as opposed to a deliberate choice, such as a single replica
+            -finding.severity.rank,  # the worst severity has the rank 0
+            finding.weight,
+        )
 
     return tuple(sorted(findings, key=urgency, reverse=True))
-
-
-def _untested_workloads(
-    trial: Trial, findings: Sequence[Finding], events: Collection[str]
-) -> Iterator[Notice]:
-    release = trial.installation.release
-    for workload in release.workloads:
-        label, row = workload.label, trial.row(workload.label)
-        if label in trial.down:
-            is_finding = any((f.workload, f.severity) == (label, Severity.BROKEN) for f in findings)
-            why = "" if is_finding else f": {trial.down[label]}"
-            text = f"{label} was not tested, because it did not come up{why}"
-            yield Notice("workload-not-tested", text, workload=label, reason="down")
-        elif not trial.is_complete:
-            continue
-        elif not trial.installation.cluster.fewest_pods(workload):
-            text = f"{label} was not tested, because it has no pods"
-            yield Notice("workload-not-tested", text, workload=label, reason="no-pods")
-        elif not workload.rolls_out and workload.kind != "Pod":
-            why = workload.rollout_obstacle
-            text = f"{label} had no rollout, because a change does not replace all its pods: {why}"
-            yield Notice("workload-not-tested", text, workload=label, reason="rollout")
-        elif "bad-rollout" in events and "bad-rollout" not in row and workload.rolls_out:
-            text = f"{label} had no bad rollout: without a probe or a Service, nothing notices one"
-            yield Notice("workload-not-tested", text, workload=label, reason="bad-rollout")
-
-
-def _unused_images(installation: Installation) -> Iterator[Notice]:
-    templates = filter(None, map(template_of, installation.release.objects))
-    specs = [template["spec"] for template in templates]
-    names = [c["image"] for s in specs for c in (*s["containers"], *s.get("initContainers", ()))]
-    if simulated := [name for name in names if not installation.is_real(name)]:
-        text = f"--images lacks {listed(simulated)}, so these containers were simulated"
-        yield Notice("containers-simulated", text)

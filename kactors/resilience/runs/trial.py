@@ -31,7 +31,8 @@ from kactors.resilience.runs.events import (
 )
 from kactors.resilience.runs.impact import Impact, WaitReason, worst_of
 from kactors.resilience.runs.installation import Installation
-from kactors.resilience.runs.observation import Observation, pods_by_workload, wait_reason_of
+from kactors.resilience.runs.observation import Observation
+from kactors.resilience.runs.pod_states import pods_by_workload, wait_reason_of
 from kactors.resilience.runs.real_programs import Program
 from kactors.resilience.runs.shortcuts import spare_nodes, with_shortcuts
 from kactors.resilience.runs.upgrades import Upgrade, upgraded

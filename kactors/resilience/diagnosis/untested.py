@@ -1,0 +1,103 @@
+"""The warnings about the parts of a release that the events of a check did not test."""
+
+from collections.abc import Collection, Iterator, Sequence
+
+from kactors.api.meta import name_of
+from kactors.console.plain_text import listed
+from kactors.evidence.notice import Notice
+from kactors.resilience.diagnosis.findings import Finding
+from kactors.resilience.diagnosis.services import untested_services
+from kactors.resilience.inputs.release import template_of
+from kactors.resilience.runs.installation import Installation
+from kactors.resilience.runs.trial import Trial
+from kactors.resilience.terms import Severity, event_name
+from kactors.scenario.script.helm import HelmFailed
+
+
+def untested_parts(
+    trial: Trial, findings: Sequence[Finding], events: Collection[str]
+) -> Iterator[Notice]:
+    """Yield a warning for each part of the release that the events did not test."""
+    installation = trial.installation
+    release = installation.release
+    yield from trial.warnings
+    yield from trial.doubts  # failures of Helm that the simulation may have caused
+    for _, failure in trial.failures:
+        if (failure.reason, failure.obj["kind"]) == ("not-ready", "Job"):
+            text = (
+                f"the check went on although a Job did not succeed: {HelmFailed([failure])}; "
+                "check that the Job can finish in your cluster"
+            )
+            yield Notice("job-not-finished", text, name=name_of(failure.obj))
+    yield from untested_services(release)
+    yield from installation.warnings()
+    yield from _untested_workloads(trial, findings, events)
+    if left_out := [event_name(event) for event in trial.columns if event not in events]:
+        text = f"these events were not selected: {', '.join(left_out)}; add them with --event"
+        yield Notice("events-not-selected", text)
+    zones = {node.zone for node in installation.cluster.nodes}
+    if "zone-loss" in events and len(zones) == 1:
+        text = (
+            "the loss of a zone was not tested, because the cluster has only one: leave out "
+            "--cluster to test it in a cluster with several zones"
+        )
+        yield Notice("single-zone", text)
+    if installation.images:
+        yield from _missing_images(installation)
+
+
+def _untested_workloads(
+    trial: Trial, findings: Sequence[Finding], events: Collection[str]
+) -> Iterator[Notice]:
+    """Yield a warning for each workload to which some or all events could not be applied."""
+    broken = {finding.workload for finding in findings if finding.severity == Severity.BROKEN}
+    for workload in trial.installation.release.workloads:
+        label = workload.label  # its name in the table
+        if label in trial.down:
+            text = f"{label} was not tested, because it did not come up"
+            if label in broken:
+                text += ": correct its finding first"
+            else:
+                text += f": {trial.down[label]}"
+            yield Notice("workload-not-tested", text, workload=label, reason="down")
+        elif not trial.is_complete:
+            continue  # events may be missing only because the trial was interrupted
+        elif not trial.installation.cluster.fewest_pods(workload):
+            text = (
+                f"{label} was not tested, because it has no pods: give it a replica, or a node "
+                "that it may run on"
+            )
+            yield Notice("workload-not-tested", text, workload=label, reason="no-pods")
+        elif not workload.rolls_out and workload.kind != "Pod":
+            text = (
+                f"{label} had no rollout, because a change does not replace all its pods: "
+                f"{workload.rollout_obstacle}; change that to have its rollout tested"
+            )
+            yield Notice("workload-not-tested", text, workload=label, reason="rollout")
+        elif (
+            workload.rolls_out and "bad-rollout" in events and "bad-rollout" not in trial.row(label)
+        ):
+            text = (
+                f"{label} had no bad rollout: without a probe or a Service, nothing notices one; "
+                "add a readiness probe"
+            )
+            yield Notice("workload-not-tested", text, workload=label, reason="bad-rollout")
+
+
+def _missing_images(installation: Installation) -> Iterator[Notice]:
+    """Yield a warning if the release uses images that were not given with ``--images``."""
+    missing = []
+    for obj in installation.release.objects:
+        template = template_of(obj)
+        if not template:
+            continue
+        spec = template["spec"]
+        containers = (*spec["containers"], *spec.get("initContainers", ()))
+        images = [container["image"] for container in containers]
+        missing += [image for image in images if not installation.is_real(image)]
+    if missing:
+        text = (
+            f"--images lacks {listed(missing)}, so these containers were simulated: add their "
+            "images to run the real programs"
+        )
+        yield Notice("containers-simulated", text)
