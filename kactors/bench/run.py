@@ -1,4 +1,17 @@
-"""Execution of one workload in one of the benchmark modes."""
+"""Runs one workload of ``kactors bench``, and checks its results.
+
+A *workload* is a test case in the format of Kubernetes' scheduler_perf: a list of operations that
+create nodes and pods, and optionally a *threshold*, such as a minimum number of pods per second. A
+*meter* runs the workload and measures how fast its pods are scheduled. There are three:
+
+- ``algorithm`` calls the code of kactors' scheduler directly, without a cluster.
+- ``end-to-end`` runs a whole simulated control plane in this process.
+- ``live`` sends real requests to an API server, and so can measure any scheduler.
+
+The caller creates a `WorkloadRecord`, which names the workload and the meter. The meter writes its
+results into that record while it runs, so they survive an interrupt. Findings and warnings are
+`Notice` objects, which have a stable code and a text.
+"""
 
 from typing import Final
 
@@ -20,17 +33,20 @@ from kactors.evidence.notice import Notice
 from kactors.interpreter.garbage import frozen_heap
 from kactors.interpreter.preloading import preload
 
-METERS: Final = (ALGORITHM, "end-to-end", LIVE)
+_END_TO_END: Final = "end-to-end"
+METERS: Final = (ALGORITHM, _END_TO_END, LIVE)
 
 
 def _measure(
     record: WorkloadRecord, progress: Progress, seed: int, masters: int, settings: Settings
 ) -> None:
+    """Run the record's workload with the record's meter."""
     if record.meter == ALGORITHM:
         if record.baseline is None:
+            # For comparison, the report shows the speed without the scheduler's vectorized code.
             record.baseline = plain_form(record.workload, seed=seed, settings=settings)
         AlgorithmRun(record, progress, seed=seed, settings=settings).run()
-    elif record.meter == "end-to-end":
+    elif record.meter == _END_TO_END:
         EndToEndRun(record, progress, seed=seed, masters=masters, settings=settings).run()
     elif record.meter == LIVE:
         from kactors.bench.meters.live.run import run_live  # other meters need no HTTP
@@ -49,35 +65,56 @@ def run_workload(
     masters: int = 1,
     settings: Settings | None = None,
 ) -> list[Notice]:
-    """Run a workload, and return violations in the placement of its pods.
+    """Run a workload; return the findings, which are empty if all is well.
+
+    A finding is an error that ended the run, a pod whose placement breaks a rule, or a missed
+    threshold. Warnings are added to ``record.warnings``.
 
     Args:
         record: contains the workload, and receives the results even if the run is interrupted.
-        progress: called with the progress.
+        progress: called now and then with the number of measured pods that are scheduled.
         seed: the seed of all random decisions.
-        masters: the number of control plane nodes, in the modes ``end-to-end`` and ``live``.
+        masters: the number of control plane nodes, for the meters ``end-to-end`` and ``live``.
         settings: the scheduler's configuration and plugins; by default those of the workload.
     """
-    problems, workload, settings = [], record.workload, settings or Settings()
+    workload = record.workload
+    settings = settings or Settings()
+    findings = []
     try:
-        record.warnings += [*settings.notes, *workload.warnings(settings.open_gates(workload))]
-        preload()  # or imports would be measured
+        feature_gates = settings.open_gates(workload)
+        record.warnings += [*settings.notes, *workload.warnings(feature_gates)]
+        # Neither imports nor the garbage collector's passes over old objects should be measured.
+        preload()
         with frozen_heap():
             _measure(record, progress, seed, masters, settings)
     except BenchError as problem:
-        problems.append(Notice("workload-failed", str(problem)))
+        findings.append(Notice("workload-failed", str(problem)))
     if record.complete and not (record.throughput and record.throughput.count):
-        note = "no pod was scheduled during the measurement, so it has no result"
-        record.warnings.append(unmeasured("throughput", note))
-    threshold = threshold_of(workload, record.meter)
+        text = (
+            "no pod was scheduled during the measurement, so it has no result: check that the "
+            "workload measures pods that fit on its nodes"
+        )
+        record.warnings.append(unmeasured("throughput", text))
+    missed = _check_threshold(record)
+    return [*findings, *violations(record), *missed]
+
+
+def _check_threshold(record: WorkloadRecord) -> list[Notice]:
+    """Return a finding for each result that misses the threshold; warn if it cannot be checked."""
+    workload = record.workload
+    selector = workload.selector  # selects the results to which the threshold applies
+    threshold = threshold_of(workload, record.meter)  # None if it does not apply to this meter
     if workload.threshold and not threshold:
-        note = (
+        text = (
             "the threshold was not checked, because it is meant for a scheduler with an API "
             f"server: use --meter live, or select the metric {PER_CPU_SECOND} for it"
         )
-        record.warnings.append(unmeasured("threshold-meter", note))
-    elif threshold and not any(map(workload.selector.matches, record.items())):
-        note = f"the threshold was not checked: there is no result for {workload.selector.metric}"
-        record.warnings.append(unmeasured("threshold-metric", note))
-    missed = missed_thresholds(record.items(), threshold, workload.selector)
-    return [*problems, *violations(record), *(Notice("threshold-missed", text) for text in missed)]
+        record.warnings.append(unmeasured("threshold-meter", text))
+    elif threshold and not any(map(selector.matches, record.items())):
+        text = (
+            f"the threshold was not checked: there is no result for {selector.metric}; choose "
+            "another metric in the workload's thresholdMetricSelector"
+        )
+        record.warnings.append(unmeasured("threshold-metric", text))
+    missed = missed_thresholds(record.items(), threshold, selector)
+    return [Notice("threshold-missed", text) for text in missed]

@@ -1,4 +1,19 @@
-"""A dumped cluster, with a method for each question."""
+"""The Python interface of ``kactors whatif``, which answers questions about a real cluster.
+
+A *dump* is the output of ``kubectl get nodes,pods,... -A -o yaml``. `load` reads it and returns a
+`DumpedCluster`, which has one method for each question. The real cluster is never contacted, and
+no question changes the dump.
+
+Questions about placement run kactors' port of kube-scheduler on the dump's objects. `lose` and
+`drain` also need controllers and time, so they simulate the whole cluster if they can. The methods
+only delegate to the other modules of this package. They return a report or a `Table`, which is a
+list of dicts; both print as text.
+
+Example:
+    prod = load("prod.yaml")
+    print(prod.explain("shop/web-7"))
+    print(prod.drain("node-3"))
+"""
 
 from pathlib import Path
 from typing import BinaryIO, Final
@@ -18,9 +33,16 @@ from kactors.whatif.selection import find_pod
 from kactors.whatif.simulation import Progress
 from kactors.whatif.table import Table
 
+#: For a cluster with more nodes or pods than these, `lose` and `drain` only estimate the times.
+_NODES_MAX: Final = 200
+_PODS_MAX: Final = 2_000
+
 
 def load(*places: str | Path | BinaryIO) -> "DumpedCluster":
     """Return the cluster in files written by ``kubectl get ... -o yaml`` or ``-o json``.
+
+    Args:
+        places: paths or open files, whose objects together form the dump.
 
     Raises:
         BadDump: a file is not a dump.
@@ -34,6 +56,7 @@ class DumpedCluster:
     """A cluster at one moment; questions do not change it.
 
     Attributes:
+        dump: the cluster's objects.
         config: the scheduler's configuration; the default one if None.
         registry: the scheduler's plugins; the default ones if None.
         seed: the seed of all random choices.
@@ -47,21 +70,23 @@ class DumpedCluster:
     def add(self, *manifests: str | Path | Object, namespace: str = "") -> Table:
         """Return where the pods of additional objects would be scheduled, or why they would not.
 
-        Nodes among the new objects are used. An existing workload of the same name is removed
-        first. Pods of the dump that were pending or are evicted, and find a node, are listed after
-        the new ones.
+        New Nodes among the objects can take pods. A workload replaces an existing one of the same
+        name. The table has a row for each new pod. Further rows show the pods of the dump that are
+        preempted and recreated, or that were pending and now find a node.
 
         Args:
             manifests: files, or objects: pods, Deployments, Jobs, Nodes, ...
             namespace: the namespace for objects without one; ``default`` if empty.
 
         Raises:
-            WhatIfError: an object is none that the apiserver would accept.
+            WhatIfError: the API server would refuse an object.
         """
         return added(self, manifests, namespace)
 
     def explain(self, pod: str, namespace: str = "") -> Table:
-        """Return every node with its scores by plugin, or with the filter that rejects the pod.
+        """Return how the scheduler rates each node for a pod, as if the pod were new.
+
+        A node's row has the score of each plugin, or the filter that rejects the pod.
 
         Args:
             pod: a pod of the dump, as ``web-7``, ``pod/web-7`` or ``shop/web-7``.
@@ -104,13 +129,18 @@ class DumpedCluster:
         """Return a comparison of the cluster as two scheduler configurations would fill it.
 
         Args:
-            config: the configuration that schedules all pods again.
-            against: the other configuration; the present state of the cluster if None.
+            config: the configuration with which all pods are scheduled again.
+            against: the other configuration; None to compare with the placement in the dump.
         """
         return compared(self.arrange(config), self.arrange(against))
 
     def arrange(self, config: SchedulerConfig | None = None) -> Arrangement:
-        """Return the placement of all pods: by a scheduler with ``config``, or the present one."""
+        """Return the node of each pod, with figures such as utilization and fragmentation.
+
+        Args:
+            config: the configuration with which all pods are scheduled again; None to leave them
+                where they are in the dump.
+        """
         if config is None:
             return arrangement_of(self.dump)
         return rearranged(self.dump, config, registry=self.registry, seed=self.seed)
@@ -123,14 +153,14 @@ class DumpedCluster:
         cores: float | None = None,
         memory_gib: float | None = None,
     ) -> LoadReport:
-        """Return the control plane's consumers, its headroom, and the effects of growth.
+        """Estimate the load on the control plane: its sources, and how far the cluster can grow.
 
         Args:
             metrics: an API server's metrics in Prometheus' text format: one file, or an earlier and
                 a later one. Without them, rates are guessed.
-            period_s: the time over which their counters have increased, if they do not tell it.
-            masters, cores, memory_gib: the number of masters and the size of each; by default as
-                in the dump.
+            period_s: the seconds that the counters in the metrics cover, if the files lack that.
+            masters, cores, memory_gib: the number of control plane nodes and the size of each; by
+                default as in the dump.
 
         Raises:
             WhatIfError: the metrics cannot be used, or a size is impossible.
@@ -150,7 +180,12 @@ class DumpedCluster:
     def lose(
         self, nodes: str, seconds: float, *, on_progress: Progress | None = None
     ) -> OutageReport:
-        """Simulate a power failure of nodes for some seconds, and return its effects on workloads.
+        """Return what happens to the workloads if nodes lose power.
+
+        Args:
+            nodes: the name of a node or a zone, or a node label as ``key=value``.
+            seconds: the duration of the failure.
+            on_progress: called at intervals during the simulation.
 
         Raises:
             WhatIfError: there are no such nodes, or the dump cannot be run.
@@ -160,18 +195,14 @@ class DumpedCluster:
     def drain(
         self, node: str, *, patience_s: float = 600.0, on_progress: Progress | None = None
     ) -> DrainReport:
-        """Simulate ``kubectl drain --ignore-daemonsets``, and return its progress over time.
+        """Return the course of ``kubectl drain --ignore-daemonsets``, and what blocks it.
 
         Args:
-            node: a node, or several, such as a zone, which are drained at once.
-            patience_s: the time limit of the drain. The report names the pods that are left then.
+            node: a node, or several as for `lose`, which are then drained at once.
+            patience_s: the virtual seconds after which the drain is given up.
+            on_progress: called at intervals during the simulation.
 
         Raises:
             WhatIfError: there is no such node, or the dump cannot be run.
         """
         return drained(self, node, patience_s, on_progress)
-
-
-#: A cluster with more nodes or pods than these is not simulated.
-_NODES_MAX: Final = 200
-_PODS_MAX: Final = 2_000
