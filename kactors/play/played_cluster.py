@@ -1,7 +1,21 @@
-"""A simulated cluster that runs step by step, and records external inputs for replay.
+"""The simulated cluster behind ``kactors play``, which users operate with kubectl.
 
-The seed, the scenario and the record determine everything: `PlayedCluster.replay` results in the
-same state and the same digest, whatever the speed and the stops were.
+A `Scenario` describes a cluster, its workload, and optionally steps, faults and goals.
+`PlayedCluster` starts it, and then advances virtual time only as far as its caller asks. The caller
+(`kactors.play.world_process`) sets the speed, and connects the cluster to real clients.
+
+Everything that comes from outside is an `Input`: the bytes of a client, a fault that the user
+injects, or the order to heal all faults. `PlayedCluster.take` applies an input and returns it with
+its virtual time, and the caller keeps these. The simulation is deterministic, so
+`PlayedCluster.replay` reaches the same state from the same seed and inputs, at any speed. That is
+how a session goes back in time. The *digest*, a hash of all messages so far, shows that it has.
+
+There are two clocks. Names that end in ``_ns`` count from the start of the simulation. Names that
+end in ``_s`` count from the moment when the cluster was ready, and are what users see.
+
+The `RunEnvironment` is the same as in ``kactors run``. It holds the simulated hosts (``world``),
+the objects in etcd (``truth``), the administrator who takes the scenario's steps (``admin``), an
+`Injector` for each plan of faults, and the violations so far.
 """
 
 from collections import deque
@@ -43,13 +57,25 @@ from kactors.scenario.why.pods import troubled
 from kactors.wire import decode
 from kactors.wire.errors import WireError
 
+#: The number of messages that are kept, the number that one query returns, and the length to which
+#: the text of each is cut.
 _MESSAGES_MAX: Final = 5_000
-_LISTED: Final = 100
-_TEXT: Final = 160
+_ROWS_MAX: Final = 100
+_TEXT_MAX: Final = 160
+#: The virtual time between two checks of the goals.
+_CHECK_INTERVAL_NS: Final = NANOSECONDS
+_FOREVER_NS: Final = 1 << 62
+#: The report explains the trouble of at most this many pods.
+_PODS_MAX: Final = 50
+_NO_GOALS: Final = "the session had no goals (to check some, open a scenario that has them)"
 
 
 class MessagesSeen(Digest):
-    """A digest that also stores the latest deliveries."""
+    """A digest that also keeps the latest messages, so that the web page can show them.
+
+    The simulation passes every delivered message to its digest. A `Name` is the address of a
+    sender or a receiver, and begins with the host.
+    """
 
     __slots__ = ("latest",)
 
@@ -60,7 +86,7 @@ class MessagesSeen(Digest):
     def add(
         self, time_ns: int, sequence: int, source: Name, target: Name, payload: bytes, **form: bool
     ) -> None:
-        """Add an event to the digest."""
+        """Add a message to the digest, and keep it; ``form`` has the options of `Digest.add`."""
         Digest.add(self, time_ns, sequence, source, target, payload, **form)
         self.latest.append((time_ns, source, target, payload))
 
@@ -68,8 +94,9 @@ class MessagesSeen(Digest):
         """Return the latest messages of a host, or between two, the newest first."""
         rows = []
         for time_ns, source, target, payload in reversed(self.latest):
-            ends = (source[0], target[0])
-            if (not host or host in ends) and (not other or other in ends) and len(set(ends)) > 1:
+            hosts = {source[0], target[0]}
+            crosses_network = len(hosts) > 1
+            if crosses_network and (not host or host in hosts) and (not other or other in hosts):
                 rows.append(
                     {
                         "at_ns": time_ns,
@@ -78,23 +105,17 @@ class MessagesSeen(Digest):
                         "text": _describe_payload(payload, redactor),
                     }
                 )
-                if len(rows) >= _LISTED:
+                if len(rows) >= _ROWS_MAX:
                     break
         return rows
 
 
 def _describe_payload(payload: bytes, redactor: Redactor) -> str:
+    """Return the beginning of a message as text, with the values of Secrets masked."""
     try:
-        return redactor.mask(repr(decode(payload)))[:_TEXT]
+        return redactor.mask(repr(decode(payload)))[:_TEXT_MAX]
     except (WireError, ValueError, TypeError):
         return f"{len(payload)} bytes"
-
-
-_LOOK_NS: Final = NANOSECONDS
-_FOREVER_NS: Final = 1 << 62
-#: Maximum pods that the report explains.
-_PODS_MAX: Final = 50
-_NO_GOALS: Final = "the session had no goals (to check some, open a scenario that has them)"
 
 
 def _ignore(_number: int, _data: bytes | None) -> None:
@@ -102,20 +123,22 @@ def _ignore(_number: int, _data: bytes | None) -> None:
 
 
 class PlayedCluster:
-    """The simulated cluster of a scenario.
+    """The simulated cluster of a scenario; a context manager, within which `come_up` starts it.
 
     Args:
         scenario: the scenario, whose steps and faults are executed.
-        emit: sends data to external clients.
-        each_second: called after each second of the start; returns whether to abort.
+        seed: the seed of all random choices.
+        emit: called with the number of a connection and data for its client; None ends it.
+        each_second: called after each virtual second of the start; returns whether to abort.
 
     Attributes:
         environment: the cluster and its observers.
-        requests: the requests of external clients.
-        messages: the latest that were delivered.
-        incident: the rehearsed incident with its start time.
-        heals: the time of each ``heal``, and the crashed hosts that it has restarted.
-        ended: the reason if the simulation cannot continue; otherwise empty.
+        requests: the API requests of external clients.
+        messages: the latest messages between simulated components.
+        incident: the training incident that the user has to repair, with its start time, if any.
+        heals: the time of each ``heal`` input, and the crashed hosts that it has restarted.
+        ended: the reason why the simulation cannot continue, which is an exception in one of its
+            components; otherwise empty.
     """
 
     def __init__(
@@ -125,9 +148,11 @@ class PlayedCluster:
         emit: Emit = _ignore,
         each_second: Callable[[RunEnvironment], bool] | None = None,
     ) -> None:
-        self.scenario = scenario = scenario.drawn(seed)
+        self.scenario = scenario = scenario.drawn(seed)  # this chooses its random faults
         self.seed = seed
         self.messages = MessagesSeen()
+        # Users break the cluster on purpose. So there are no oracles (the built-in checks of
+        # invariants), and a missed goal does not end the run.
         options = Options(
             oracles=(), keep_going=True, each_second=each_second, digest=self.messages
         )
@@ -138,11 +163,13 @@ class PlayedCluster:
         self.incident: tuple[Incident, float] | None = None
         self.requests = RequestsDone(self.environment.clock, self.environment.truth)
         self._kernel = self.environment.world.simulation.kernel
-        self._futures = Futures(self.cluster)
-        serve(self.cluster, self._futures)
-        self._outside = Outside(self.cluster, emit, self.requests.add)
-        self._clients = ClientRunner(self.environment)
-        self._next_look_ns = _FOREVER_NS
+        # After going back in time, clients may hold resource versions from the abandoned future.
+        # The HTTP servers that `serve` starts answer those with 410, so that clients list again.
+        self._abandoned_revisions = Futures(self.cluster)
+        serve(self.cluster, self._abandoned_revisions)
+        self._outside = Outside(self.cluster, emit, self.requests.add)  # real clients' connections
+        self._clients = ClientRunner(self.environment)  # the scenario's simulated clients
+        self._next_check_ns = _FOREVER_NS  # until the cluster has come up
         self._goals = GoalChecker(scenario.goals, self.environment.object_to, liveness=True)
 
     def __enter__(self) -> Self:
@@ -161,7 +188,7 @@ class PlayedCluster:
 
     @property
     def now_ns(self) -> int:
-        """True time of the simulation."""
+        """Nanoseconds since the simulation began."""
         return self._kernel.now_ns
 
     @property
@@ -188,8 +215,9 @@ class PlayedCluster:
         if not environment.is_up and not environment.begin_unsettled():
             problems = "; ".join(violation.text for violation in environment.violations)
             raise CannotPlay(problems or "the start was interrupted")
+        # Several seeds share one start of the cluster. From here on, this run's own seed applies.
         environment.part(scenario, self.seed)
-        environment.timeline.phases["chaos"] = 0.0
+        environment.timeline.phases["chaos"] = 0.0  # the report's name for the time with faults
         environment.start_calls()
         self._load = ApiLoad(
             self.cluster, scenario.api_clients, self.seed, environment.scene.operations
@@ -199,10 +227,11 @@ class PlayedCluster:
         environment.start_load()
         self._inject_plan(scenario.plan)
         environment.admin.start(scenario.script)
-        self._next_look_ns = self.now_ns + _LOOK_NS
+        self._next_check_ns = self.now_ns + _CHECK_INTERVAL_NS
 
     @contextmanager
     def _running(self) -> Iterator[None]:
+        """Record the exceptions of components as violations, and capture their logs."""
         environment = self.environment
         with (
             environment.bugs_found(),
@@ -212,39 +241,40 @@ class PlayedCluster:
             yield
 
     def run_to(self, to_ns: int) -> None:
-        """Run up to an instant, unless the simulation has ended."""
+        """Run up to an instant, and check the goals each second; stop if the simulation ends."""
         environment = self.environment
         while not self.ended and self.now_ns < to_ns:
-            before = len(environment.violations)
-            next_ns = min(to_ns, self._next_look_ns)
+            known_violations = len(environment.violations)
+            next_ns = min(to_ns, self._next_check_ns)
             with self._running():
                 self._kernel.run(next_ns)
                 if self._kernel.now_ns < next_ns:
-                    self._kernel.now_ns = next_ns  # nothing is left to happen
-                if next_ns == self._next_look_ns:
-                    self._next_look_ns += _LOOK_NS
+                    self._kernel.now_ns = next_ns  # no event is due until then
+                if next_ns == self._next_check_ns:
+                    self._next_check_ns += _CHECK_INTERVAL_NS
                     view = environment.look()
                     self._goals.look(view)
                     self._clients.look(view)
-            bugs = [
-                violation for violation in environment.violations[before:] if violation.by == "bug"
-            ]
+            new_violations = environment.violations[known_violations:]
+            bugs = [violation for violation in new_violations if violation.by == "bug"]
             if bugs:
                 self.ended = bugs[0].text
 
     def run_until(self, condition: Callable[[], bool], to_ns: int) -> bool:
         """Run until a condition holds; return whether it does."""
         while not self.ended and not condition() and self.now_ns < to_ns:
-            next_ns = min(to_ns, self._next_look_ns)
+            next_ns = min(to_ns, self._next_check_ns)
             with self._running():
+                # Stop just before the next check of the goals, which only `run_to` makes.
                 self._kernel.run(next_ns - 1, condition)
-                self._kernel.run(self.now_ns)  # whatever else is due at this instant
+                # Finish this instant. A replay applies an input after all events of its instant.
+                self._kernel.run(self.now_ns)
             if not condition():
                 self.run_to(next_ns)
         return condition()
 
     def waits(self) -> bool:
-        """Return whether an external client is waiting for a quick response."""
+        """Return whether an external client waits for a response, other than that of a watch."""
         return self._outside.waits(self.now_ns)
 
     @property
@@ -255,7 +285,13 @@ class PlayedCluster:
     # -- inputs --------------------------------------------------------------------------
 
     def take(self, kind: Kind, connection: int = 0, data: bytes = b"", text: str = "") -> Input:
-        """Apply an external input now; return it for the record.
+        """Apply an external input now; return it, so that the caller can keep it for `replay`.
+
+        Args:
+            kind: see `_apply_input`.
+            connection: the number of a client's connection.
+            data: the bytes that the client has sent.
+            text: a fault as Python source, or the name of an incident.
 
         Raises:
             CannotPlay: the fault is impossible.
@@ -292,15 +328,21 @@ class PlayedCluster:
                 for injector in self.environment.injectors:
                     injector.heal()
             case "rewind":
+                # Time was set back to here. This input has no connection, and uses that field for
+                # the last revision that clients may have seen.
                 self._outside.end_all()
-                self._futures.abandon(self.environment.truth.revision, recorded.connection)
+                self._abandoned_revisions.abandon(
+                    self.environment.truth.revision, recorded.connection
+                )
 
     def _crashed_hosts(self) -> list[str]:
+        """Return the hosts that a fault has crashed, and that are still down."""
         crashed = {host for span in self.faults() if span.kind == "Crash" for host in span.hosts}
         hosts = self.environment.world.hosts
         return [name for name in hosts if name in crashed and not hosts[name].machine.up]
 
     def _parse_checked_plan(self, text: str) -> FaultPlan:
+        """Return a plan with one fault, after checking that it is possible in this cluster."""
         plan = FaultPlan((parse_fault(text),))
         try:
             world = self.environment.world
@@ -335,10 +377,16 @@ class PlayedCluster:
         return sorted(spans, key=lambda span: span.begin_s)
 
     def _injectors_by_hand(self) -> list[Injector]:
-        return self.environment.injectors[bool(self.scenario.plan) :]
+        """Return the injectors of the faults that the user has injected."""
+        # If the scenario has faults, `come_up` has added their injector first.
+        first = 1 if self.scenario.plan else 0
+        return self.environment.injectors[first:]
 
     def unplanned_faults(self) -> list[FiredFault]:
-        """Return the faults by hand; also the scenario's, if a ``heal`` has cut its plan short."""
+        """Return the faults that the scenario's plan does not describe as they have happened.
+
+        These are the user's, and also those of the plan if a ``heal`` has cut it short.
+        """
         injectors = self.environment.injectors if self.heals else self._injectors_by_hand()
         return [span for injector in injectors for span in injector.spans()]
 
@@ -356,6 +404,7 @@ class PlayedCluster:
                 counts[kind] = Counts(
                     before.armed + count.armed, before.fired + count.fired, before.felt + count.felt
                 )
+        # The report shows the user's writes as if they had been steps of the scenario.
         steps, _ = steps_of(self.requests.writes)
         by_hand = [
             Performed(
@@ -400,11 +449,12 @@ class PlayedCluster:
         )
 
     def _coverage(self) -> Coverage:
+        """Return what the session has tested, which decides whether it can count as a pass."""
         coverage = coverage_of(
             self.environment,
             [self._goals],
             random_faults=self.scenario.is_drawn,
             own_faults=self._injectors_by_hand(),
         )
-        # Unlike a run, a session has no oracles and need not settle, so only goals can hold.
+        # A session has no oracles and need not settle. Without goals, it has checked nothing.
         return coverage.requiring(Evidence("goal-given", _NO_GOALS, bool(self.scenario.goals)))

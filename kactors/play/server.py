@@ -1,4 +1,18 @@
-"""The server of a played cluster: HTTPS for kubectl, a web page, and a socket for commands."""
+"""The server of ``kactors play``, which connects real clients to a simulated cluster.
+
+The cluster runs in another process (`kactors.play.world_process`), which keeps forks of itself as
+snapshots in order to go back in time. `Worlds` represents these processes here. It exchanges
+*frames* with them, which are dicts with a ``kind``. This server has no state of the cluster. It
+listens at four places:
+
+- An HTTPS port for kubectl and other API clients. The server only terminates TLS, and relays the
+  bytes of each connection to a simulated API server, in frames that carry the connection's number.
+- An HTTP port for the web page, which `PageServer` serves.
+- The Unix socket ``control``, for commands such as ``kactors play stop``.
+- The Unix socket ``world``, to which the simulation and its snapshots connect.
+
+The sockets, the kubeconfig and the certificates are in a `PlayDirectory`.
+"""
 
 from __future__ import annotations
 
@@ -35,10 +49,12 @@ from kactors.transport.ca import CA_CERTIFICATE
 from kactors.transport.endpoint import split_endpoint
 from kactors.transport.streams import ByteStream, Listener, StreamError, network_of
 
-_READ: Final = 65_536
+_READ_BYTES: Final = 65_536
+#: The maximum length of a command on the control socket.
 _LINE_MAX: Final = 1 << 20
-_MODE: Final = 0o600
-#: Maximum unread pieces before a client is disconnected.
+#: The sockets, the kubeconfig and the page's URL each give full control of the cluster.
+_OWNER_ONLY: Final = 0o600
+#: A client is disconnected if it leaves this many chunks of data unread.
 _UNREAD_MAX: Final = 20_000
 
 
@@ -59,7 +75,7 @@ class PlayServer:
     """Serves a simulated cluster to external clients.
 
     Args:
-        place: the directory for the kubeconfig.
+        directory: the directory for the kubeconfig and the sockets.
         seed: the seed of the cluster, from which its tokens are derived.
         log: called with each log message.
     """
@@ -67,14 +83,17 @@ class PlayServer:
     def __init__(self, directory: PlayDirectory, seed: int, log: Callable[[str], None]) -> None:
         self._directory = directory
         self._log = log
+        # The queue of data for each API client, by the number of its connection.
         self._clients: dict[int, trio.MemorySendChannel[bytes]] = {}
-        self._opened = 0
-        self._last_message = ""
+        self._last_connection = 0
+        self._last_progress = ""
+        # The simulated API servers derive their key from the same seed, so they accept this token.
         self._token = TokenAuthority.from_seed(beginning_of(seed)).for_user(admin_user())
         self.worlds = Worlds(self._handle_frame)
         self._page = PageServer(self.command)
         directory.make()
         self._check_free()
+        # The sockets listen before the simulation is forked, so that it can connect at once.
         self._sockets = [self._listen_at(path) for path in (directory.world, directory.control)]
 
     def _check_free(self) -> None:
@@ -94,33 +113,40 @@ class PlayServer:
         listener = socket.socket(socket.AF_UNIX)
         with platforms.unix_address(path) as address:
             listener.bind(address)
-        path.chmod(_MODE)
+        path.chmod(_OWNER_ONLY)
         listener.listen(128)
         return listener
 
     def leave_to_parent(self) -> None:
-        """Close this process's copies of the sockets, which would keep the parent's open."""
+        """Close the listening sockets in a fork, where they would outlive the server."""
         for listener in self._sockets:
             listener.close()
 
     async def run(
         self, opened: Callable[[Opened], None], until: Callable[[], Awaitable[Any]]
     ) -> None:
-        """Serve until ``until`` returns."""
+        """Serve all clients.
+
+        Args:
+            opened: called with the addresses as soon as the server listens.
+            until: awaited while the server runs; the server stops when it returns.
+        """
         directory = self._directory
-        api, page = free_endpoints(2, str(directory.root))
+        api_endpoint, page_endpoint = free_endpoints(2, str(directory.root))
+        # Create the CA and the server's certificate, unless an earlier session has left them.
         identities.ensure(directory.pki, (), now=datetime.now(UTC))  # noqa: TID251 - live only
         authority = (directory.pki / CA_CERTIFICATE).read_bytes()
-        text = kubeconfig({"play": api}, authority, self._token, user=admin_user().name)
+        config = kubeconfig({"play": api_endpoint}, authority, self._token, user=admin_user().name)
+        # The page has no login. The secret in its URL keeps other users and web sites out.
         key = secrets.token_urlsafe(12)
-        page_url = f"http://{page}/{key}/"
+        page_url = f"http://{page_endpoint}/{key}/"
         network = network_of(current_host())
-        address, port = split_endpoint(api)
+        address, port = split_endpoint(api_endpoint)
         https = await network.listen(port, host=address, tls=https_context(directory.pki))
-        address, port = split_endpoint(page)
+        address, port = split_endpoint(page_endpoint)
         http = await network.listen(port, host=address)
-        replace_file(directory.kubeconfig, text, mode=_MODE)
-        replace_file(directory.page, page_url, mode=_MODE)
+        replace_file(directory.kubeconfig, config, mode=_OWNER_ONLY)
+        replace_file(directory.page, page_url, mode=_OWNER_ONLY)
         world, control = (
             trio.SocketListener(trio.socket.from_stdlib_socket(listener))
             for listener in self._sockets
@@ -128,10 +154,10 @@ class PlayServer:
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(trio.serve_listeners, self.worlds.serve, [world])
-                nursery.start_soon(trio.serve_listeners, self._obey, [control])
+                nursery.start_soon(trio.serve_listeners, self._serve_command, [control])
                 nursery.start_soon(self.worlds.send_all)
-                nursery.start_soon(self._accept, https, self._serve)
-                nursery.start_soon(self._accept, http, self._page.serving(key, page))
+                nursery.start_soon(self._accept, https, self._serve_api_client)
+                nursery.start_soon(self._accept, http, self._page.serving(key, page_endpoint))
                 opened(Opened(str(directory.kubeconfig), page_url))
                 await until()
                 nursery.cancel_scope.cancel()
@@ -148,26 +174,32 @@ class PlayServer:
 
     # -- clients of the API --------------------------------------------------------------
 
-    async def _serve(self, stream: ByteStream) -> None:
-        """Forward data between a client and the simulation."""
-        self._opened = number = self._opened + 1
+    def _new_connection_number(self) -> int:
+        self._last_connection += 1
+        return self._last_connection
+
+    async def _serve_api_client(self, stream: ByteStream) -> None:
+        """Forward data between a client and the simulation, until either closes the connection."""
+        number = self._new_connection_number()
         send, receive = trio.open_memory_channel[bytes](_UNREAD_MAX)
-        begun = False
+        is_announced = False
         try:
             async with trio.open_nursery() as nursery:
 
-                async def answer() -> None:
+                async def forward_responses() -> None:
                     with suppress(StreamError):
                         async for data in receive:
                             await stream.send_all(data)
                     nursery.cancel_scope.cancel()
 
                 with suppress(StreamError):
-                    while data := await stream.receive_some(_READ):
-                        if not begun:
-                            begun = True
+                    while data := await stream.receive_some(_READ_BYTES):
+                        # The simulation learns of a connection only with its first data, so not
+                        # of those whose TLS handshake fails.
+                        if not is_announced:
+                            is_announced = True
                             self._clients[number] = send
-                            nursery.start_soon(answer)
+                            nursery.start_soon(forward_responses)
                             self.worlds.send({"kind": "open", "connection": number})
                         self.worlds.send({"kind": "data", "connection": number, "data": data})
                 nursery.cancel_scope.cancel()
@@ -178,7 +210,7 @@ class PlayServer:
                 await stream.aclose()
 
     def _handle_frame(self, frame: Frame) -> None:
-        """Handle a message of the simulation."""
+        """Handle a frame of the simulation that is not the answer to a command."""
         match frame["kind"]:
             case "data":
                 client = self._clients.get(frame["connection"])
@@ -188,24 +220,25 @@ class PlayServer:
                     except trio.WouldBlock:
                         self._close_client(frame["connection"])
                     except trio.BrokenResourceError:
-                        pass
+                        pass  # the client is gone
             case "end":
                 self._close_client(frame["connection"])
             case "starting":
-                if frame["text"] != self._last_message:
-                    self._last_message = frame["text"]
-                    self._log(self._last_message)
-            case "tick" | "ready":
+                if frame["text"] != self._last_progress:
+                    self._last_progress = frame["text"]
+                    self._log(self._last_progress)
+            case "tick" | "ready":  # the picture is the state of the cluster that the page shows
                 self._page.tell(frame["kind"], frame["picture"])
 
     def _close_client(self, number: int) -> None:
+        """Close a client's queue; its connection ends when the queued data has been sent."""
         client = self._clients.pop(number, None)
         if client is not None:
             client.close()
 
     # -- commands ------------------------------------------------------------------------
 
-    async def _obey(self, stream: trio.SocketStream) -> None:
+    async def _serve_command(self, stream: trio.SocketStream) -> None:
         """Execute one command from the local socket: a line of JSON in each direction."""
         line = bytearray()
         with suppress(trio.BrokenResourceError):
@@ -224,7 +257,9 @@ class PlayServer:
             await stream.send_all(json.dumps(answer).encode() + b"\n")
 
     async def command(self, name: str, arguments: dict[str, Any]) -> Any:
-        """Execute a command; return its answer.
+        """Execute a command from the control socket or the page; return its answer.
+
+        Most commands are passed on to the simulation. The others need the snapshots or a client.
 
         Raises:
             CannotPlay: the command cannot be executed.
@@ -232,14 +267,14 @@ class PlayServer:
         match name:
             case "back":
                 return await self._rewind(**arguments)
-            case "rehearse":
+            case "rehearse":  # start a training incident in the cluster as it was at first
                 incident = incident_numbered(str(arguments.get("number", "0")))
                 await self._rewind(to_s=0.0)
                 await self.worlds.ask("rehearse", {"name": incident.name})
                 return incident.symptom
             case "logs":
                 return await self._logs(**arguments)
-            case "points":
+            case "points":  # the time and the process id of each snapshot
                 return [[snapshot.at_s, snapshot.pid] for snapshot in self.worlds.snapshots]
             case _:
                 return await self.worlds.ask(name, arguments)
@@ -251,7 +286,8 @@ class PlayServer:
             f"GET {path}?tailLines={int(lines)} HTTP/1.0\r\nhost: play\r\n"
             f"user-agent: page\r\nauthorization: Bearer {self._token}\r\n\r\n"
         )
-        self._opened = number = self._opened + 1
+        # The server acts as an API client itself. With HTTP/1.0, the body ends with the connection.
+        number = self._new_connection_number()
         send, receive = trio.open_memory_channel[bytes](_UNREAD_MAX)
         self._clients[number] = send
         self.worlds.send({"kind": "open", "connection": number})
@@ -260,21 +296,29 @@ class PlayServer:
         return answer.partition(b"\r\n\r\n")[2].decode("utf-8", "replace")
 
     async def _rewind(self, seconds: float | None = None, to_s: float | None = None) -> Any:
-        """Set the time back, by a number of seconds or to a given time."""
+        """Set the time back; return the status of the cluster at that time.
+
+        Args:
+            seconds: how far to go back.
+            to_s: the time to go back to instead, in seconds since the cluster was ready.
+        """
         worlds = self.worlds
         await worlds.ready.wait()
+        # `worlds.now` is the simulation's last report, and so the time that the user has seen.
         now_ns = int(worlds.now.get("now_ns", 0))
-        if to_s is None:
-            wanted = -1.0 if seconds is None else seconds
-        else:
-            wanted = float(worlds.now.get("now_s", 0.0)) - to_s
-        if not math.isfinite(wanted) or wanted < 0:
+        if to_s is not None:
+            seconds = float(worlds.now.get("now_s", 0.0)) - to_s
+        if seconds is None or not math.isfinite(seconds) or seconds < 0:
             raise CannotPlay("say how far to go back, such as 5m")
-        to_ns = now_ns - round(wanted * NANOSECONDS)
-        if to_s is not None and worlds.begins is not None:
-            begins = worlds.begins  # its instant is exact, what people are shown is rounded
-            to_ns = begins.at_ns + round(max(to_s - begins.at_s, 0.0) * NANOSECONDS)
+        to_ns = now_ns - round(seconds * NANOSECONDS)
+        first_snapshot = worlds.begins
+        if to_s is not None and first_snapshot is not None:
+            # ``now_s`` is rounded for display, so count from the exact time of the first snapshot.
+            since_first_s = max(to_s - first_snapshot.at_s, 0.0)
+            to_ns = first_snapshot.at_ns + round(since_first_s * NANOSECONDS)
+        # The open connections do not exist at the earlier time.
         for number in tuple(self._clients):
             self._close_client(number)
         await worlds.back(to_ns)
+        # ``digest_there`` is the hash of all messages up to that time, which shows an exact replay.
         return await worlds.ask("status", {}) | {"digest_there": worlds.now.get("digest", "")}
