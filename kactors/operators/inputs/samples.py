@@ -1,14 +1,26 @@
-"""Workloads that do to an operator's sample resources what its users do.
+"""Derives the test workloads of ``kactors perturb`` from an operator's example resources.
 
-Each workload is the text of a scenario file, so that a replay file can begin with it. Each ends
-with every part switched on, because a part that is off may rightly leave objects behind. Those
-that change a sample have its creation before time 0, so that their runs share it.
+A *sample* is an example of a custom resource in the operator's repository. A *workload* is a
+`Scenario` for a simulated cluster, which does to a sample what its users do. ``kactors perturb``
+runs each workload once without faults, and then many times with faults.
+
+`Samples.workloads` returns only the creation of each sample. The others depend on what is
+`Observed` when that is run without faults, so a creation's `Workload` carries three callbacks:
+
+- ``further`` derives workloads that delete and recreate the sample, upgrade the operator, or patch
+  fields such as the number of replicas.
+- ``subject`` describes the sample for the tests that change its spec field by field.
+- ``remedies`` proposes what the cluster may lack, such as a Secret, if the sample does not come up.
+
+Each workload is generated as the text of a scenario file, so that the replay file of a failure can
+begin with that text. Workloads that change a sample create it in their ``setup``, before time 0, so
+that all their runs can share the creation. Those that switch a feature off end with it on again,
+because a feature that is off may rightly leave objects behind.
 """
 
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from itertools import count
 from math import ceil, inf
 from pathlib import Path
 from pprint import pformat
@@ -37,8 +49,9 @@ from kactors.scenario.script.steps import Apply, Delete, Patch, Step
 
 #: The workloads in which each step undoes the one before it.
 _UNDOING: Final = ("off-and-on", "down-and-up", "down-up-and-down", "on-off-and-on")
+#: Settings that make the simulated cluster cheaper, in seconds.
 _KNOBS: Final = {
-    # Pings and renewals are half of an idle cluster's work, and the only master never fails.
+    # Pings and Lease renewals are half of an idle cluster's work, and the only master never fails.
     "client.ping": 600,
     "election.lease_duration": 600,
     "election.renew_deadline": 300,
@@ -47,21 +60,32 @@ _KNOBS: Final = {
     "kubelet.lease_seconds": 600,
     "node-lifecycle.grace.monitor": 1800,
 }
+#: The setting with which the API server skips webhooks that it cannot call.
 _SKIPS_WEBHOOKS: Final = "apiserver.webhooks_fail_open"
-#: Names of fields that do not help to tell workloads apart.
+#: Parts of a field's path that are left out of a workload's name; 0 is the first index of a list.
 _FILLERS: Final = (0, "enabled", "persistentVolumeClaim", "requests", "resources", "spec")
-_CERTIFIED: Final = "cert-manager"
+#: The names of two workloads that need their own cluster: one with cert-manager, and one that
+#: begins with the earlier version of the operator.
+_WITH_CERT_MANAGER: Final = "cert-manager"
 _UPGRADE: Final = "upgrade"
+#: The time of a workload's first step.
 _FIRST_S: Final = 1
+#: The time that the cluster gets to settle after the last step and the last fault.
 _CONVERGE_S: Final = 180
-#: Kinds that serve another resource.
+#: Kinds that probably serve another custom resource, and so are tested after it.
 _AUXILIARY: Final = re.compile(r"Backup|Restore|Schedule|Snapshot|Task|Job|User|Topic|Monitor")
-#: The time between steps is that which the creation took, plus this, within the bounds.
-_MARGIN_S: Final = 6
-_GAP_S: Final = (10, 120)
-#: An operator that has waited long for its pods has backed off, and notices them late.
+#: The time between steps is that which the creation took, times the slack, plus the margin, within
+#: the bounds. The slack is for an operator that has backed off while it waited for its pods.
 _SLACK: Final = 1.25
+_MARGIN_S: Final = 6
+_GAP_MIN_S: Final = 10
+_GAP_MAX_S: Final = 120
+#: No workload has more steps than this.
+_STEPS_MAX: Final = 3
+#: The nodes beyond the largest number of replicas in a sample.
+_SPARE_NODES: Final = 2
 
+#: The template of a workload's scenario file. ``chaos_s`` is the time for its steps and faults.
 _SOURCE: Final = """\
 {summary!r}
 
@@ -91,18 +115,25 @@ SCENARIO = Scenario(
 
 @attrs.define
 class Samples:
-    """The workloads of an operator's samples; for the first fields see `Installation`.
+    """Generates the workloads of an operator's samples.
 
     Attributes:
+        command: the operator's command line; empty to take it from its Deployment's image.
+        paths: the files, folders or charts with its CRDs, its samples, and what these need.
+        deployment: the path of the manifest with its Deployment, if there is one.
+        cert_manager: whether the cluster has a simulated cert-manager in any case.
         earlier: the command line of an earlier version to upgrade from; empty for none.
         kubernetes: the release whose API the cluster serves; None for the newest.
         wanted: parts of the names of the workloads to perturb; empty for all.
         images: the paths of images whose containers run as real programs.
         values: files with values for the charts among the paths.
         detail: the level of detail of the clusters.
-        provisions: what the clusters have beyond the manifests.
+        provisions: the objects and nodes that were added because a sample needs them.
         names: the names of all workloads so far, whether they are wanted or not.
+        _base_scenarios: the loaded scenarios from which the others are derived, by whether they
+            have cert-manager and whether they upgrade the operator.
         loaded: the scenario files of the workloads so far, by name.
+        installation: the operator's manifests, as they were read from the paths.
     """
 
     command: str
@@ -117,27 +148,33 @@ class Samples:
     detail: str = FAST
     provisions: Provisions = attrs.Factory(Provisions)
     names: list[str] = attrs.field(factory=list, init=False)
-    _beginnings: dict[tuple[bool, bool], Scenario] = attrs.field(factory=dict, init=False)
+    _base_scenarios: dict[tuple[bool, bool], Scenario] = attrs.field(factory=dict, init=False)
     loaded: dict[str, LoadedScenario] = attrs.field(factory=dict, init=False)
     installation: Installation = attrs.field(init=False)
 
     def __attrs_post_init__(self) -> None:
+        self._read_installation()
+
+    def _read_installation(self) -> None:
         self.installation = Installation(
             self.command,
             self.paths,
             self.deployment,
             cert_manager=self.cert_manager or self.provisions.cert_manager,
-            **self._options,
+            **self._installation_options,
         )
 
     @property
-    def _options(self) -> dict[str, Any]:
+    def _installation_options(self) -> dict[str, Any]:
+        """The keyword arguments of `Installation`, without those that are empty."""
         options: dict[str, Any] = {
             "values": self.values,
             "images": self.images,
             "kubernetes": self.kubernetes,
+            "added": self.provisions.added,
+            "omitted": self.provisions.omitted,
+            "namespace": self.provisions.namespace,
         }
-        options |= {key: getattr(self.provisions, key) for key in ("added", "omitted", "namespace")}
         return {name: value for name, value in options.items() if value}
 
     def workloads(self) -> list[Workload]:
@@ -154,67 +191,85 @@ class Samples:
         if not self.installation.samples:
             kinds = " or ".join(sorted(str(kind) for _, kind in self.installation.definitions))
             raise InvalidScenario(f"there is no {kinds} in {files}: add a file with a sample")
-        return [self._creation_workload(sample) for sample in self._main_first()]
+        return [self._creation_workload(sample) for sample in self._samples_by_importance()]
 
     def _add_created_definitions(self) -> None:
-        """Start the operator alone: some create their CRDs themselves."""
-        alone = (
-            attrs.evolve(self)
-            ._workload({"apiVersion": "v1", "kind": "Pod", "metadata": {}}, "start", "", setup_s=1)
-            .scenario
-        )
+        """Run the operator without samples, and add the CRDs that it creates itself."""
+        # A workload needs a sample, but this one is removed from the setup below. The copy keeps
+        # the workload out of `names` and `loaded`.
+        placeholder = {"apiVersion": "v1", "kind": "Pod", "metadata": {}}
+        alone = attrs.evolve(self)._workload(placeholder, "start", "", setup_s=1).scenario
         program = self.installation.program().name
         if definitions := created_definitions(attrs.evolve(alone, setup=()), program):
             self.provisions = self.provisions.adding(*definitions)
-            self.__attrs_post_init__()
+            self._read_installation()
             names = ", ".join(map(name_of, definitions))
             self.installation.notes.append(f"{program} has created these CRDs itself: {names}")
 
     def _remedies(
         self, sample: Object, name: str, observed: Observed | None, failure: str
     ) -> Iterator[Remedy]:
+        """Yield additions to the cluster with which a sample's creation may get further.
+
+        The caller tries each: ``make`` returns the changed workload, and a function ``adopt`` to
+        call if that is to replace the original.
+
+        Args:
+            name: the name of the original workload.
+            observed: its run without faults; None if the API server refused a manifest.
+            failure: the reason why that run has failed; empty if it has not.
+        """
+
         def make(provisions: Provisions) -> tuple[Workload, Callable[[], None]]:
             other = attrs.evolve(self, provisions=provisions)
+            # The changed workload takes the original's name, so that name must be free.
             other.loaded = {key: file for key, file in self.loaded.items() if key != name}
 
             def adopt() -> None:
+                # The copy generates this sample's further workloads, and records them here.
                 self.loaded |= other.loaded
                 other.loaded, other.names = self.loaded, self.names
 
-            moved = {**sample["metadata"], "namespace": provisions.namespace}
-            same = {**sample, "metadata": moved} if provisions.namespace else sample
-            return other._creation_workload(same), adopt
+            new_sample = sample
+            if provisions.namespace:
+                metadata = {**sample["metadata"], "namespace": provisions.namespace}
+                new_sample = {**sample, "metadata": metadata}
+            return other._creation_workload(new_sample), adopt
 
         needs = Needs(self.provisions, self.installation, sample, observed, failure)
         for text, provisions in needs.remedies():
             yield Remedy(text, partial(make, provisions))
 
-    def _main_first(self) -> list[Object]:
+    def _samples_by_importance(self) -> list[Object]:
         """Return the samples: one of each kind first, and the main resource before its helpers."""
         samples, installation = self.installation.samples, self.installation
         kinds = [kind_of(sample) for sample in samples]
 
-        def importance(index: int) -> tuple[bool, bool, int, int]:
+        def sort_key(index: int) -> tuple[bool, bool, int, int]:
             sample = samples[index]
             schema = spec_schema(installation.definition_of(sample), sample["apiVersion"])
-            return (
-                kinds[index] in kinds[:index],
-                bool(_AUXILIARY.search(kinds[index])),
-                len(installation.with_named(sample)),
-                -len(schema.get("properties") or ()),
-            )
+            repeats_kind = kinds[index] in kinds[:index]
+            is_auxiliary = bool(_AUXILIARY.search(kinds[index]))
+            # The main resource tends to need few other samples, and to have the largest spec.
+            needed_samples = len(installation.with_named(sample))
+            spec_fields = len(schema.get("properties") or ())
+            return repeats_kind, is_auxiliary, needed_samples, -spec_fields
 
-        return [samples[index] for index in sorted(range(len(samples)), key=importance)]
+        return [samples[index] for index in sorted(range(len(samples)), key=sort_key)]
 
     def _creation_workload(self, sample: Object) -> Workload:
+        """Return the workload that creates a sample, with the callbacks that derive the others."""
         workload = self._workload(sample, "create", "is created")
 
-        def further(seen: Observed) -> list[Workload]:
+        def further(observed: Observed) -> list[Workload]:
             """Return the workloads that follow the creation."""
-            wanted = filter(self._is_wanted, self._follow_up_workloads(sample, seen))
-            return [attrs.evolve(later, known=_created_in(seen)) for later in wanted]
+            wanted = filter(self._is_wanted, self._follow_up_workloads(sample, observed))
+            # Faults need not be aimed again at the objects that the creation has covered.
+            return [attrs.evolve(later, known=_created_in(observed)) for later in wanted]
 
-        since_s = 0.0 if self._is_wanted(workload) else inf  # the others need its run in any case
+        # Faults are injected from this time on. An unwanted creation gets none, but still runs,
+        # because the other workloads are derived from it.
+        since_s = 0.0 if self._is_wanted(workload) else inf
         return Workload(
             workload.scenario,
             since_s,
@@ -224,16 +279,18 @@ class Samples:
             remedies=partial(self._remedies, sample, workload.scenario.name),
         )
 
-    def _subject(self, sample: Object, seen: Observed) -> Subject | None:
-        """Return a custom resource as the subject of changes of its spec."""
-        stored = next((obj for obj in seen.custom if identity_of(obj) == identity_of(sample)), None)
+    def _subject(self, sample: Object, observed: Observed) -> Subject | None:
+        """Return all that is needed to change a sample's spec; None if it has no stored spec."""
+        stored = next(
+            (obj for obj in observed.custom if identity_of(obj) == identity_of(sample)), None
+        )
         if stored is None or not isinstance(stored.get("spec") or {}, dict):
             return None
 
         def scenario(
             name: str, steps: Sequence[Step], goals: Sequence[Goal] = (), *, creates: bool
         ) -> Scenario:
-            setup_s = 0 if creates else _gap_s(seen)
+            setup_s = 0 if creates else _gap_s(observed)
             return self._workload(
                 sample, name or "spec", "gets another spec", steps, setup_s, goals
             ).scenario
@@ -244,20 +301,24 @@ class Samples:
 
         installation = self.installation
         schema = spec_schema(installation.definition_of(sample), stored["apiVersion"])
+        # `with_named` returns the samples that this one needs, followed by itself.
         companions = installation.with_named(sample)[:-1]
         resource = installation.resource_of(sample)
         return Subject(
-            sample, stored, companions, schema, resource, scenario, is_wanted, _created_in(seen)
+            sample, stored, companions, schema, resource, scenario, is_wanted, _created_in(observed)
         )
 
     def _is_wanted(self, workload: Workload) -> bool:
         return not self.wanted or any(text in workload.scenario.name for text in self.wanted)
 
-    def _follow_up_workloads(self, sample: Object, seen: Observed) -> Iterator[Workload]:
+    def _follow_up_workloads(self, sample: Object, observed: Observed) -> Iterator[Workload]:
+        """Yield the other workloads of a sample, given the run of its creation."""
         if self._may_use_cert_manager():
-            yield self._workload(sample, _CERTIFIED, "is created where cert-manager is installed")
-        gap_s = _gap_s(seen)
-        times = [_FIRST_S + gap_s * number for number in range(3)]
+            yield self._workload(
+                sample, _WITH_CERT_MANAGER, "is created where cert-manager is installed"
+            )
+        gap_s = _gap_s(observed)
+        times = [_FIRST_S + gap_s * number for number in range(_STEPS_MAX)]
         kind = self.installation.resource_of(sample)
         target: dict[str, Any] = {"kind": kind, "namespace": namespace_of(sample)}
         again = (Delete(name_of(sample), at_s=times[0], **target), Apply(sample, at_s=times[1]))
@@ -265,10 +326,12 @@ class Samples:
         if self.earlier:
             yield self._workload(sample, _UPGRADE, "outlives an upgrade", (), gap_s)
         stored = next(
-            (obj for obj in seen.custom if identity_of(obj) == identity_of(sample)), sample
+            (obj for obj in observed.custom if identity_of(obj) == identity_of(sample)), sample
         )
         schema = spec_schema(self.installation.definition_of(sample), stored["apiVersion"])
         is_allowed = allowed_by(schema, stored.get("spec") or {})
+        # A change is a series of values for one field, such as true, false, true for a switch. Its
+        # path begins with "spec", which an `Edit` leaves out.
         for change in most_varied_first(changes_of(stored), sample):
             if not all(
                 is_allowed(Edit("changed", change.path[1:], value)) for value in change.values
@@ -309,14 +372,20 @@ class Samples:
         """Return a workload that creates a sample with those it names, and takes further steps.
 
         Args:
+            name: the end of the workload's name, which begins with that of the sample.
+            does: the end of the sentence that describes it, such as "is created".
             setup_s: the time that the creation gets before time 0; 0 if it is the first step.
         """
-        cert_manager = self.cert_manager or self.provisions.cert_manager or name == _CERTIFIED
-        upgrades, stem = name == _UPGRADE, f"{name_of(sample)}-{name}"
-        names = (f"{stem}-{number}" if number > 1 else stem for number in count(1))
-        name = next(name for name in names if name not in self.loaded)  # samples often share one
+        cert_manager = (
+            self.cert_manager or self.provisions.cert_manager or name == _WITH_CERT_MANAGER
+        )
+        upgrades = name == _UPGRADE
+        name = self._unused_name(f"{name_of(sample)}-{name}")
         samples = self.installation.with_named(sample)
-        steps = tuple(steps if steps or setup_s else [Apply(samples, at_s=_FIRST_S)])
+        if not steps and not setup_s:
+            steps = [Apply(samples, at_s=_FIRST_S)]
+        steps = tuple(steps)
+        # The file has the samples in a constant, so that a step need not repeat them.
         script = [
             f"Apply(SAMPLES, at_s={step.at_s})"
             if getattr(step, "manifests", ()) == samples
@@ -324,17 +393,19 @@ class Samples:
             for step in steps
         ]
         installation = [repr(self.command), repr(self.paths), repr(self.deployment)]
-        installation += (f"{key}={value!r}" for key, value in self._options.items())
+        installation += (f"{key}={value!r}" for key, value in self._installation_options.items())
+        if cert_manager:
+            installation.append("cert_manager=True")
+        longest_goal_s = max((getattr(goal, "within", 0) or 0 for goal in goals), default=0)
         fields: dict[str, Any] = {
             "name": name,
             "goals": tuple(goals),
             "chaos_s": ceil(max((step.at_s for step in steps), default=_FIRST_S)) + 1,
-            "converge_s": _CONVERGE_S
-            + max((getattr(goal, "within", 0) or 0 for goal in goals), default=0),
+            "converge_s": _CONVERGE_S + longest_goal_s,
         }
         source = _SOURCE.format(
             summary=f"{kind_of(sample)} {name_of(sample)} {does}.",
-            installation=", ".join(installation) + (", cert_manager=True" * cert_manager),
+            installation=", ".join(installation),
             samples=pformat(samples, sort_dicts=False, width=100),
             topology=self._topology,
             upgrade=f"{self.earlier!r}, upgrade_at_s={_FIRST_S}" if upgrades else "",
@@ -342,28 +413,39 @@ class Samples:
             script="\n".join(f"        {line}," for line in script),
             **fields,
         )
-        # Running a file reads and renders all manifests again, so only the first of a kind is run.
+        # Loading a file reads and renders all manifests again, which is slow. So only the first
+        # file for each cluster is loaded, and later scenarios are copies of it with other fields.
         path, key = Path(f"{name.replace('/', '_')}.py"), (cert_manager, upgrades)
-        if key not in self._beginnings:
-            images = self.images
-            self._beginnings[key] = load(path, images, source).scenario
+        if key not in self._base_scenarios:
+            self._base_scenarios[key] = load(path, self.images, source).scenario
         fields |= {"script": steps, "setup": samples if setup_s else (), "setup_s": setup_s or 1.0}
-        scenario = attrs.evolve(self._beginnings[key], **fields)
+        scenario = attrs.evolve(self._base_scenarios[key], **fields)
         self.loaded[name] = LoadedScenario(path, source, scenario, None, "")
         self.names.append(name)
-        return Workload(scenario, _FIRST_S if setup_s else 0.0)
+        return Workload(scenario, since_s=_FIRST_S if setup_s else 0.0)
+
+    def _unused_name(self, stem: str) -> str:
+        """Return a name that no workload has yet; different samples often have the same name."""
+        name, number = stem, 1
+        while name in self.loaded:
+            number += 1
+            name = f"{stem}-{number}"
+        return name
 
     @property
     def _topology(self) -> str:
-        """Return the topology's arguments: the same for all, so that they share their start."""
+        """The source of the arguments of `Topology`.
+
+        They are the same for all workloads, so that these can share one started cluster.
+        """
         counts = (
             value
             for sample in self.installation.samples
             for path, value in leaves_of(sample)
             if is_count(path, value)
         )
-        # Members often refuse to share a node.
-        nodes = max(counts, default=1) + 2 + self.provisions.more_nodes
+        # The replicas of a database often refuse to share a node.
+        nodes = max(counts, default=1) + _SPARE_NODES + self.provisions.more_nodes
         size = f"count={nodes}, capacity={{'cpu': '64', 'memory': '512Gi'}}"
         pools = [f"NodePool({size})"]
         for number, labels in enumerate(self.provisions.node_labels, 1):
@@ -374,16 +456,18 @@ class Samples:
         return f"masters=1, pools=({', '.join(pools)},), dns_replicas=1, {settings}"
 
 
-def _created_in(seen: Observed) -> frozenset[tuple[str, str]]:
-    created = (event for _, event in seen.writes if event.effect == "created")
+def _created_in(observed: Observed) -> frozenset[tuple[str, str]]:
+    """Return the resource and the name of each object that the operator has created in a run."""
+    created = (event for _, event in observed.writes if event.effect == "created")
     return frozenset((event.resource, event.family) for event in created)
 
 
-def _gap_s(seen: Observed) -> int:
+def _gap_s(observed: Observed) -> int:
     """Return the time between two steps, from that which the creation has taken."""
-    needed_s = ceil((seen.quiet_s - _FIRST_S) * _SLACK) + _MARGIN_S
-    return min(max(needed_s, _GAP_S[0]), _GAP_S[1])
+    needed_s = ceil((observed.quiet_s - _FIRST_S) * _SLACK) + _MARGIN_S
+    return min(max(needed_s, _GAP_MIN_S), _GAP_MAX_S)
 
 
 def _escape_pointer(key: str | int) -> str:
+    """Escape a key for a JSON Pointer (RFC 6901)."""
     return str(key).replace("~", "~0").replace("/", "~1")

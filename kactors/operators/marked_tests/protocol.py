@@ -1,4 +1,23 @@
-"""Runs a marked test with `kactors.operators.scripted.seed_search`, and reports it to pytest."""
+"""Runs a pytest test that is marked ``@pytest.mark.kactors``, in place of pytest's own protocol.
+
+Such a test drives a simulated cluster through the fixture ``cluster``. It is run many times: first
+without random faults, and then once for each *seed*, from which that run's faults are *drawn*. Each
+run takes place in a fork (a *copy*) of the pytest process, which has a started cluster. When a run
+fails, it is *shrunk*: repeated with fewer faults, until only those are left that the failure needs.
+
+`SeedSearch` makes these runs, and knows nothing of pytest. This module tells it how to run the
+test, and turns the outcome into one set of pytest reports, so that the test counts once. The report
+of a failure gets a section with its timeline, a regression test, and the command that repeats it.
+
+Terms:
+
+- `Options` are the arguments of the marker. ``storm`` selects the random faults; None means none.
+- The *caller* has the ``--kactors-*`` options of the command line, and saves replay files.
+- A `Replay` identifies a run: a seed, and which of its faults are ``kept`` (None for all).
+- A `Run` is an outcome. It has pytest's reports, further ``facts``, and a ``signature`` that
+  identifies its failure, or is empty. Failures with the same signature have one *cause*.
+- An `Aim` records the steps of the run without faults, so that faults can be timed to hit them.
+"""
 
 import gc
 from collections.abc import Sequence
@@ -32,6 +51,7 @@ from kactors.search.runner import Runner
 from kactors.system.signals import no_lost_ctrl_c
 from kactors.testing.sweeps.caller import replay_evidence
 
+#: The number of seeds unless the marker or the command line gives one.
 _SEEDS: Final = 20
 #: The number of seeds if only the time is limited.
 _UNLIMITED: Final = 10_000
@@ -54,18 +74,19 @@ def run_item(item: pytest.Item, nextitem: pytest.Item | None, marker: pytest.Mar
 
     def log_reports(reports: list[pytest.TestReport]) -> None:
         for report in reports:
-            if report.when == "call":
+            if report.when == "call":  # it has the duration of one run, but stands for all
                 report.duration = perf_counter() - began
             hook.pytest_runtest_logreport(report=report)
 
     try:
+        # `CallInfo` catches errors of the search itself, which then fail only this test.
         call: Any = pytest.CallInfo.from_call(
             lambda: _reports(item, nextitem, marker, progress),
             "call",
             (pytest.exit.Exception, KeyboardInterrupt),
         )
     finally:
-        gc.unfreeze()
+        gc.unfreeze()  # see `_MarkedTest.prepare`
         progress.end()
     if call.excinfo is None:
         assert call.result is not None, "there is a result unless something was raised"
@@ -75,7 +96,8 @@ def run_item(item: pytest.Item, nextitem: pytest.Item | None, marker: pytest.Mar
         if isinstance(call.excinfo.value, KactorsError):
             report.longrepr = f"{type(call.excinfo.value).__name__}: {call.excinfo.value}"
         log_reports([report])
-    # Fixtures that an earlier test without the marker has set up in this process.
+    # The runs have torn down their fixtures in their forks. Those that an earlier test without the
+    # marker has set up in this process are torn down here, unless the next test needs them.
     end_fixtures = partial(item.session._setupstate.teardown_exact, nextitem)
     if (teardown := pytest.CallInfo.from_call(end_fixtures, "teardown", KeyboardInterrupt)).excinfo:
         log_reports([pytest.TestReport.from_item_and_call(item, teardown)])
@@ -88,6 +110,7 @@ def _reports(
     """Run the test with its seeds; return pytest's reports."""
     options = options_of(marker.args, dict(marker.kwargs))
     test = _MarkedTest(item, options, progress)
+    # A test that is skipped, or runs against a live cluster, is run once in pytest's usual way.
     if options.live or evaluate_skip_marks(item) is not None:
         reports: list[Any] = runtestprotocol(item, log=False, nextitem=nextitem)
         for report in reports:
@@ -119,8 +142,14 @@ class _MarkedTest:
         self._options = options
         self._progress = progress
         self._caller = caller = caller_of(item)
-        runner, is_limited = Runner(), caller.max_time_s is not None
+        runner = Runner()
         runner.limit(caller.max_time_s)
+        # With a time limit, but no number of runs and no list of seeds, only time ends the search.
+        is_open_ended = (
+            caller.max_time_s is not None
+            and not caller.runs
+            and not isinstance(options.seeds, tuple)
+        )
         self._search = SeedSearch(
             self._run_in_copy,
             runner,
@@ -129,12 +158,15 @@ class _MarkedTest:
             self._on_news,
             caller.causes(),
             faults=caller.faults if options.storm is not None else (),
-            open_ended=is_limited and not caller.runs and not isinstance(options.seeds, tuple),
+            open_ended=is_open_ended,
             wants_faults=options.storm is not None,
         )
 
     def reports(self) -> list[pytest.TestReport]:
-        """Make all runs or the replay; a failure is reported whatever ends the search later."""
+        """Make all runs, or the one that is to be replayed; return the test's reports.
+
+        A failure that was found is reported even if Ctrl-C or an error ends the search later.
+        """
         search, replay = self._search, self._caller.replay
         try:
             self.prepare()
@@ -147,25 +179,28 @@ class _MarkedTest:
                 raise
             reason = f"the search has ended early: {problem}"
         if not search.causes.new_failures:
-            raise KeyboardInterrupt(reason)  # a new one, as pytest describes all frames of it
+            # This is a new exception, because pytest would print every frame of the original one.
+            raise KeyboardInterrupt(reason)
         runs = [failure.run.outcome for failure in search.causes.new_failures]
-        failures = [self.failed(run, reason, run) for run in runs]
+        failures = [self.failed(run, reason, repeated=run) for run in runs]  # no time to repeat
         return self._judged(SearchResult(runs[0], search.causes, Coverage()), failures)
 
     def prepare(self) -> None:
         """Prepare the cluster from which each run starts, unless there is one."""
         self._environment = prepared.environment_for(self._options)
         prepare_for_copies(self._item)
-        # To search through a whole cluster for garbage takes longer than many a run, and gives each
-        # copy of this process memory of its own.
+        # A garbage collection of the whole cluster takes longer than many runs do. It also writes
+        # to every object, so the forks would share no memory.
         gc.freeze()
 
     def _run_in_copy(self, replay: Replay, *, aim: Aim, with_report: bool = False) -> Run:
+        """Run the test once; `SeedSearch` calls this in a fork."""
         detach_copy(self._item)
         arguments = (self._item, self._caller, self._environment, self._options, replay)
         return run_once(*arguments, with_report=with_report, aim=aim)
 
     def _on_news(self, news: Run | str) -> None:
+        """Show a message from the search, which is a progress text or a run that has failed."""
         if isinstance(news, str):
             self._progress.text = news
         elif news.finding is not None:
@@ -185,11 +220,12 @@ class _MarkedTest:
         """Repeat the run that a failure's report names."""
         if self._item.config.getoption("usepdb", False):
             return self.plain_reports(self.run_here(replay))  # a debugger needs the terminal
-        self._search.run_without_faults()
+        self._search.run_without_faults()  # the faults of a seed are aimed at this run's steps
         run = self._search.run(replay)
         causes = self._caller.causes()
         for finding in run.findings:
             causes.add_failure(finding, run, len(run.facts.faults))
+        # If the test passes, that means something only if all faults of the replay have begun.
         evidence = replay_evidence(has_struck=run.facts.faults.keys() >= set(replay.kept or ()))
         failures = [self.failed(run, f"seed {replay.seed}, as asked for")] if run.signature else []
         return self._judged(SearchResult(run, causes, Coverage(evidence=(evidence,))), failures)
@@ -200,24 +236,26 @@ class _MarkedTest:
         If there are no random faults, the first run is that of the first seed.
         """
         seeds = self._seeds()
-        calm = self._options.storm is None
-        first = self._search.run_without_faults(seeds[0] if calm else 0)
+        if self._options.storm is None:
+            first_seed, further_seeds = seeds[0], seeds[1:]
+        else:
+            first_seed, further_seeds = 0, seeds
+        first = self._search.run_without_faults(first_seed)
         result = SearchResult(first, self._search.causes, first.facts.coverage)
-        goes_on = not first.ended and bool(seeds[calm:])
+        goes_on = bool(further_seeds) and not first.ended  # it has ended if the test skips itself
         if first.signature and not (goes_on and self._caller.keep_going):
             return self._judged(result, [self.failed(first, self._without_drawn_faults(first))])
         if goes_on:
-            result = self._search.search(self._in_order(seeds[calm:]), first)
+            result = self._search.search(self._in_order(further_seeds), first)
         causes = zip(result.causes.with_headings(), result.shrunk, strict=True)
-        failures = [
-            self.failed(
-                smallest, heading + self._description(smallest, len(seeds), tries), repeated
-            )
-            for (heading, _), (smallest, repeated, tries) in causes
-        ]
+        failures = []
+        for (heading, _), (smallest, repeated, shrinking_runs) in causes:
+            description = heading + self._description(smallest, len(seeds), shrinking_runs)
+            failures.append(self.failed(smallest, description, repeated))
         return self._judged(result, failures)
 
     def _description(self, run: Run, seeds: int, shrinking_runs: int) -> str:
+        """Return the text that says which seed has failed, and at what its fault was aimed."""
         seed = run.replay.seed
         if self._caller.keep_going:
             description = f"seed {seed}"
@@ -234,6 +272,9 @@ class _MarkedTest:
         self, result: SearchResult, failures: Sequence[list[Any]] = ()
     ) -> list[pytest.TestReport]:
         """Return the test's reports with the verdict of all its runs.
+
+        Even without a failure, the verdict is inconclusive if the runs have not tested enough, for
+        example because no fault had an effect. `Coverage` has the evidence for that.
 
         Args:
             failures: the reports of each new cause, which are joined, as a test has one result.
@@ -259,17 +300,25 @@ class _MarkedTest:
     def _seeds(self) -> list[int]:
         """Return the requested seeds."""
         options = self._options
-        if isinstance(options.seeds, tuple):
+        if isinstance(options.seeds, tuple):  # the marker lists the seeds, and not their number
             return list(options.seeds)
         if options.storm is None and options.seeds == 1:  # a regression test, which has one run
             return [0]
-        usual = options.seeds or (1 if has_examples(self._item) else _SEEDS)
-        count = _UNLIMITED if self._search.open_ended else self._caller.runs or usual
+        if self._search.open_ended:
+            count = _UNLIMITED
+        elif self._caller.runs:
+            count = self._caller.runs
+        elif options.seeds:
+            count = options.seeds
+        elif has_examples(self._item):  # hypothesis already runs the test many times
+            count = 1
+        else:
+            count = _SEEDS
         return list(range(self._caller.seed, self._caller.seed + count))
 
     def _without_drawn_faults(self, run: Run) -> str:
         """Return the description of a failure that happened without random faults."""
-        if run.facts.own:
+        if run.facts.own:  # the faults of `cluster.inject`
             return "it fails with the faults that it injects"
         if self._options.storm is None:
             return "it fails without any fault"
@@ -293,31 +342,33 @@ class _MarkedTest:
             for data in run.reports
         ]
 
-    def failed(self, run: Run, description: str, last: Run | None = None) -> list[Any]:
+    def failed(self, run: Run, description: str, repeated: Run | None = None) -> list[Any]:
         """Return the reports of a failure, with everything needed to understand and repeat it.
 
         Args:
             run: the run that has failed.
             description: a sentence that tells which run it is.
-            last: the same run, repeated with its HTML report; by default it is repeated here.
+            repeated: the same run, repeated with its HTML report; by default it is repeated here.
         """
-        if run.replay.only:  # which the text of a replay cannot say
+        # The text of a replay cannot restrict the kinds of faults, so it lists the faults instead.
+        if run.replay.only:
             run = attrs.evolve(run, replay=run.schedule)
         # The search runs without recording a report. Running again gives one, and shows whether the
         # failure repeats.
-        last = last or self._search.run(run.replay, with_report=True)
-        if last.signature != run.signature or last.facts.digest != run.facts.digest:
+        repeated = repeated or self._search.run(run.replay, with_report=True)
+        # The digest is a hash of all simulated messages.
+        if repeated.signature != run.signature or repeated.facts.digest != run.facts.digest:
             description += (
                 "\nThis run does not repeat: see `kactors verify --program` and the guide to "
                 "programs"
             )
-        shown = last if last.violation == run.violation else run
+        shown = repeated if repeated.violation == run.violation else run
         reports: list[Any] = self.plain_reports(shown)
         text = self._text(shown, description)
-        calm = run.replay.kept == () and self._options.storm is not None
+        needs_no_drawn_fault = run.replay.kept == () and self._options.storm is not None
         for report in reports:
             if report.failed:
-                if calm and not run.facts.own:
+                if needs_no_drawn_fault and not run.facts.own:
                     say_first(report, "This test fails without any drawn fault.")
                 elif run.facts.faults and shown.facts.first_fault:
                     say_first(report, shown.facts.first_fault)

@@ -1,8 +1,25 @@
-"""The simulated cluster that a test gets as its fixture."""
+"""The fixture ``cluster`` of a pytest test that is marked ``@pytest.mark.kactors``.
+
+A test starts its operator in the simulated cluster, applies manifests, calls `Cluster.settle`, and
+asserts on the objects. The plugin runs it once for each of many seeds, each time with a new
+`Cluster`, which injects the random (*drawn*) faults of that seed while the test goes on.
+
+`Cluster` is mostly a front for other objects. The `RunEnvironment` is the simulated cluster with
+its clock. `RunFaults` chooses and injects the faults, and `Settling` decides whether anything is
+still pending. The base class `StoredObjects` has the methods that read objects, such as ``get``.
+
+Terms:
+
+- A *writer* is a program or controller that the test has started, and that uses the API. By
+  default, the random faults are aimed at the writers. The marker's ``storm`` selects other faults.
+- The marker's ``chaos`` is the number of seconds in which the faults of one part of a test begin.
+- A *goal* is a condition that the test requires over time. An *oracle* is a check of an invariant,
+  which watches the whole run. Both are checked each virtual second, and report *violations*.
+"""
 
 import shlex
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from types import FrameType
@@ -10,10 +27,8 @@ from typing import Any, Final, TypeVar
 
 import attrs
 
-from kactors.api.errors import ApiError, NotFound, UnknownKind
-from kactors.api.meta import labels_of
-from kactors.api.objects import Object, deep_copy
-from kactors.api.registry import REGISTRY
+from kactors.api.errors import ApiError, NotFound
+from kactors.api.objects import Object
 from kactors.client.errors import ClientError, WriteOutcomeUnknown
 from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
@@ -30,6 +45,7 @@ from kactors.operators.scripted.options import CONTROLLER, Options
 from kactors.operators.scripted.run_faults import RunFaults
 from kactors.operators.scripted.schedule import Aim, Replay
 from kactors.operators.scripted.settling import Settling
+from kactors.operators.scripted.stored_objects import StoredObjects
 from kactors.operators.scripted.text_timeline import TextTimeline
 from kactors.programs.command import words_of
 from kactors.programs.endings import ends_at_every_start
@@ -38,7 +54,6 @@ from kactors.runtime.random import stream
 from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.runner.coverage import coverage_of
 from kactors.scenario.runner.goal_checker import GoalChecker
-from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.storms.program_faults import Writer
@@ -48,12 +63,13 @@ from kactors.scenario.storms.program_steps import ProgramSteps
 _QUIET_S: Final = 3.0
 #: kopf and others repeat what has failed after a minute, and may do so several times.
 _TIMEOUT_S: Final = 600.0
-#: As in a scenario, oracles judge the end of a cluster that has been settled for this long.
+#: Oracles make their final checks when the cluster has been settled for this long.
 _HELD_S: Final = 10
-#: Share of the chaos in which a test's next action comes, if it does not come at once.
-_ACTS_WITHIN: Final = 0.3
-_TRIES: Final = 30
-#: A fault may be asked to last longer, but not for `Cluster.settle` to wait for it.
+#: An action of the test is delayed by at most this share of the marker's ``chaos`` seconds.
+_DELAY_SHARE_MAX: Final = 0.3
+#: A request of the test that fails is retried this often, once a second.
+_RETRIES: Final = 30
+#: `Cluster.settle` waits at most this long for faults to end, before its timeout begins to count.
 _FAULTS_LAST_S: Final = 86_400
 
 #: The exit statuses of a command that was not found, or cannot be executed.
@@ -74,16 +90,24 @@ class Violated(AssertionError):
     """A goal was missed, an oracle reported a violation, or a part of the cluster has failed."""
 
 
-class Cluster:
+class Cluster(StoredObjects):
     """A simulated cluster with random faults that depend on a seed.
 
     Time passes only while a method runs. A test has parts, each of which ends with `settle` and has
     its own faults. The faults of a part begin with the first `apply` or `delete` while a program
     runs, or else with `settle`. Further calls happen at random times among them.
 
+    Args:
+        environment: a started cluster, which this run uses up.
+        options: the arguments of the marker.
+        replay: the seed, and which of its faults are injected.
+        file: the test's file.
+        aim: the steps of the programs in the run without faults, at which faults are aimed.
+        followed: whether to record the steps of programs, for an `Aim` or for a report.
+
     Attributes:
         name: the name of the test.
-        command: the shell command that makes the run again.
+        command: the shell command that repeats the run.
         seed: the seed of the run; everything follows from it.
         chance_seed: the seed of everything but the faults, which runs with aimed faults share.
         simulated: the `kactors.cluster.SimulatedCluster`, with its hosts and links.
@@ -113,25 +137,28 @@ class Cluster:
         self._options = options
         self._file = file
         self._folder = file.parent
-        self._writers: dict[str, Writer] = {}
-        self._programs: list[Any] = []
+        self._writers: dict[str, Writer] = {}  # by host
+        self._programs: list[Any] = []  # the results of `run_program` and `run_service`
         self._goals: list[GoalChecker] = []
+        # The time until which the faults of the present part may begin; None between two parts.
         self._chaos_ends_s: float | None = None
-        self._settled_s: float | None = None
-        self._has_objected = False
-        self._unchecked_ns = 0
+        self._settled_s: float | None = None  # when `settle` last returned
+        self._has_raised_violation = False
+        self._unchecked_ns = 0  # the virtual time since goals and oracles were checked
         aim = aim or Aim()
+        # An aimed fault hits its step only if all else goes as in the run without faults. So the
+        # runs with such faults take all other random choices from one common seed.
         chance = aim.chance(replay.seed) if options.storm == CONTROLLER else replay.seed
         self.chance_seed = chance
-        self._chance = stream(chance, "test's actions")
+        self._random_delays = stream(chance, "test's actions")
         self.faults = RunFaults(environment, options, replay, aim, followed=followed)
-        # Without stalls, because a test may compare exact times.
+        # Neither of these timings pauses hosts at random, because a test may compare exact times.
         environment.world.simulation.kernel.timing.name = "ideal" if replay.is_ideal else "varied"
+        # All runs share the start of the cluster. From here on, this run's own seed applies.
         environment.part(environment.scenario, chance)
         self.timeline = TextTimeline(environment)
         self.failed_calls = FailedCalls(environment, self._writers.keys)
-        self._stored: dict[str, list[Object]] = {}
-        environment.truth.on_change.append(self._record_version)
+        super().__init__(environment.truth)
         self.steps: ProgramSteps | None = None
         if followed:
             masters = options.cluster.master_names
@@ -192,7 +219,7 @@ class Cluster:
             except WriteOutcomeUnknown:
                 may_be_deleted = True
                 raise
-            except NotFound:
+            except NotFound:  # this is no error if an earlier attempt may have deleted it
                 if not may_be_deleted:
                     raise
 
@@ -216,7 +243,7 @@ class Cluster:
         if service_account:
             options["user"] = user_of(None, (), service_account)
         started = self._start(program, **options)
-        self._watch(Writer(started.host.name, over_http=True))
+        self._add_writer(Writer(started.host.name, over_http=True))
         return started
 
     def run_service(self, service: str | Callable[[], Any], *, name: str, **options: Any) -> Any:
@@ -230,15 +257,15 @@ class Cluster:
             options: further arguments of `kactors.cluster.SimulatedCluster.run_program`.
         """
         started = self._start(service, name=name, **options)
-        self._environment.host_spans.follow(started.host.name)
-        self.faults.arm()
+        self._environment.host_spans.follow(started.host.name)  # for the report's timeline
+        self.faults.arm()  # an injected fault may have been waiting for this host
         return started
 
     def run_controller(self, controller: Any, **options: Any) -> tuple[str, ...]:
         """Start a controller derived from `kactors.client.Controller`; return its hosts' names."""
         hosts = self.simulated.run_controller(controller, **options)
         for host in hosts:
-            self._watch(Writer(host, over_http=False))
+            self._add_writer(Writer(host, over_http=False))
         return hosts
 
     def inject(self, *faults: Fault | FaultPlan) -> Injector:
@@ -248,7 +275,8 @@ class Cluster:
         until the test ends. If a fault never has an effect, the test fails with the reason.
         """
         plans = (item if isinstance(item, FaultPlan) else FaultPlan((item,)) for item in faults)
-        place = f"{self._file.name}:{line}" if (line := self._current_test_line()) else ""
+        line = self._current_test_line()
+        place = f"{self._file.name}:{line}" if line else ""
         return self.faults.inject(sum(plans, FaultPlan()), place)
 
     def require(self, *goals: Goal) -> None:
@@ -260,7 +288,7 @@ class Cluster:
         """Let time pass.
 
         Raises:
-            Violated: a goal was missed, or an oracle objects.
+            Violated: a goal was missed, or an oracle has found a violation.
         """
         __tracebackhide__ = True
         for _ in range(int(seconds)):
@@ -284,7 +312,7 @@ class Cluster:
 
         Raises:
             NotSettled: the timeout has expired; the message says what is pending.
-            Violated: a goal was missed, or an oracle objects.
+            Violated: a goal was missed, or an oracle has found a violation.
         """
         __tracebackhide__ = True
         chaos_ends_s = self._begin_part()
@@ -294,10 +322,10 @@ class Cluster:
         self.faults.heal_drawn()
         now_ns = self.simulated.world.simulation.kernel.now_ns
         self._settling.begin()
-        waiting = "it was not looked at"
+        waiting = "it was not looked at"  # what is still pending; empty once it has settled
         left_s, faults_left_s = int(timeout), _FAULTS_LAST_S
         while left_s > 0:
-            fault = self.faults.waits_for(now_ns)
+            fault = self.faults.waits_for(now_ns)  # describes an injected fault that is not over
             self._advance(1.0)
             self.check_programs()
             # Time under a fault does not count against the timeout, which is for the recovery.
@@ -314,7 +342,10 @@ class Cluster:
                 self._settled_s = self._environment.clock.now_s
                 return
         text = f"the cluster has not settled {timeout:g} s after the faults: {waiting}"
-        raise NotSettled("; ".join([*list(self.failed_calls.refusals)[:1], text]))
+        # A request that RBAC has refused is the likeliest reason, so it comes first.
+        if refusal := next(iter(self.failed_calls.refusals), ""):
+            text = f"{refusal}; {text}"
+        raise NotSettled(text)
 
     def check_programs(self) -> None:
         """Raise `ProgramFails` if a program cannot run, although no fault has begun yet."""
@@ -331,21 +362,25 @@ class Cluster:
         """Make the checks that are left when the test has returned.
 
         Raises:
-            AssertionError: one has failed in a program, and nobody has handled it.
+            AssertionError: an assertion in a program has failed, and was not caught.
             ProgramFails, FaultWithoutEffect: the test proves nothing.
-            Violated: a goal was missed, or an oracle objects.
+            Violated: a goal was missed, or an oracle has found a violation.
         """
         __tracebackhide__ = True
         environment, oracles = self._environment, self._environment.oracles
         self._raise_assertions()
         self.check_programs()
         self.faults.check()
-        if self._has_objected:  # the test has expected that
+        if self._has_raised_violation:  # the test has caught it, so it was expected
             return
         converged = self._settled_s == environment.clock.now_s
+        # Run on while a goal is undecided. If the test has ended with `settle`, also give the
+        # oracles time to see that the cluster stays settled.
         for second in range(int(_TIMEOUT_S)):
-            is_early = converged and any(second < _HELD_S or oracle.waits() for oracle in oracles)
-            if not is_early and not any(checker.waits for checker in self._goals):
+            oracles_wait = converged and any(
+                second < _HELD_S or oracle.waits() for oracle in oracles
+            )
+            if not oracles_wait and not any(checker.waits for checker in self._goals):
                 break
             self.faults.heal_drawn()
             self._advance(1.0)
@@ -368,70 +403,19 @@ class Cluster:
             test_faults=self.faults.own_injectors() or self.faults.injectors,
             own_faults=self.faults.own_injectors(),
         )
-        if storm is not None and (storm != CONTROLLER or self._writers):
+        lacks_target = storm == CONTROLLER and not self._writers
+        if storm is not None and not lacks_target:
             return coverage
-        # No random faults were asked for, and the test's own are checked by `RunFaults.check`.
+        # There were no random faults, so the general warning that none has begun is dropped. The
+        # test's own faults are checked by `RunFaults.check`.
         untested = {key: text for key, text in coverage.untested.items() if key != "storm"}
         if storm is not None and not coverage.faults_started:
-            text = "no fault was injected, because the test ran no program or controller"
+            text = (
+                "no fault was injected, because the test ran no program or controller: start one "
+                "with cluster.run_program, or mark the test with storm=None"
+            )
             untested["storm"] = Notice("fault-never-started", text, fault="storm")
         return attrs.evolve(coverage, faults_listed=0, untested=untested)
-
-    # -- what a test looks at ----------------------------------------------------------------
-
-    def objects(
-        self,
-        resource: str,
-        namespace: str | None = None,
-        *,
-        labels: Mapping[str, str] | None = None,
-    ) -> list[Object]:
-        """Return the objects that are stored now.
-
-        Args:
-            resource: the plural or any other name of the kind, custom ones too.
-            namespace: the namespace to look in; all of them unless given.
-            labels: labels that the objects must have.
-        """
-        wanted = (labels or {}).items()
-        stored = self._environment.truth.objects(self._stored_name(resource))
-        return [
-            deep_copy(obj)
-            for (object_namespace, _), obj in stored.items()
-            if namespace in (None, object_namespace) and wanted <= dict(labels_of(obj)).items()
-        ]
-
-    def count(
-        self,
-        resource: str,
-        namespace: str | None = None,
-        *,
-        labels: Mapping[str, str] | None = None,
-    ) -> int:
-        """Return the number of objects that `objects` would return."""
-        return len(self.objects(resource, namespace, labels=labels))
-
-    def get(self, resource: str, name: str, namespace: str = "default") -> Object | None:
-        """Return an object as it is stored now; ``None`` if there is none."""
-        objects = self._environment.truth.objects(self._stored_name(resource))
-        obj = objects.get((namespace, name)) or objects.get(("", name))
-        return None if obj is None else deep_copy(obj)
-
-    def history(self, resource: str, name: str = "") -> list[Object]:
-        """Return all versions stored since the test began, in order, also of deleted objects.
-
-        Each change adds another version of the object; versions of one object have the same
-        ``metadata.uid``.
-
-        Args:
-            resource: the plural or any other name of the kind.
-            name: the name of the object; all of the kind unless given.
-        """
-        return [
-            deep_copy(obj)
-            for obj in self._stored.get(self._stored_name(resource), ())
-            if name in ("", obj["metadata"]["name"])
-        ]
 
     @property
     def kubeconfig(self) -> Path:
@@ -471,14 +455,16 @@ class Cluster:
         return started
 
     def _raise_assertions(self) -> None:
+        """Raise the failed assertions of programs as a failure of the test."""
         __tracebackhide__ = True
         if failed := self._environment.world.simulation.unhandled.assertions():
             raise AssertionError(failed[0].notice.reworded("\n".join(map(str, failed))))
 
     def _raise_violation(self) -> None:
+        """Raise the first violation, if there is one, with the logs that belong to it."""
         __tracebackhide__ = True
         if self._environment.violations:
-            self._has_objected, first = True, self._environment.violations[0]
+            self._has_raised_violation, first = True, self._environment.violations[0]
             logs = (line for tail in first.logs for line in tail.text_lines())
             raise Violated(first.finding.reworded("\n".join((first.text, *logs))))
 
@@ -496,12 +482,13 @@ class Cluster:
         """Let a random time pass before the next action, if a program runs that could notice."""
         if self._writers:
             self._begin_part()
-            if self._chance.below(2):
-                self.run_for(round(self._options.chaos * _ACTS_WITHIN * self._chance.random(), 3))
+            if self._random_delays.below(2):  # half of the actions come at once
+                longest_s = self._options.chaos * _DELAY_SHARE_MAX
+                self.run_for(round(longest_s * self._random_delays.random(), 3))
 
     def _call_with_retries(self, action: Callable[[], T]) -> T:
         """Call the API as an administrator, and retry while faults make that fail."""
-        for _ in range(_TRIES):
+        for _ in range(_RETRIES):
             try:
                 return action()
             except ClientError:
@@ -513,16 +500,13 @@ class Cluster:
         line = 0
         frame: FrameType | None = sys._getframe()
         while frame is not None:
+            # The outermost frame in the file wins, which is the test and not one of its helpers.
             if frame.f_code.co_filename == str(self._file):
                 line = frame.f_lineno
             frame = frame.f_back
         return line
 
-    def _record_version(self, change: Change) -> None:
-        if change.after is not None:
-            self._stored.setdefault(change.resource, []).append(change.after)
-
-    def _watch(self, writer: Writer) -> None:
+    def _add_writer(self, writer: Writer) -> None:
         """Register a host that writes to the API, and arm the faults that name it."""
         if writer.host not in self._writers:
             machine = self.simulated.world.hosts[writer.host].machine
@@ -535,17 +519,6 @@ class Cluster:
     def writers(self) -> tuple[Writer, ...]:
         """The programs and controllers at which faults are aimed."""
         return tuple(self._writers.values())
-
-    def _stored_name(self, word: str) -> str:
-        """Return the name by which the ground truth knows a kind."""
-        try:
-            return REGISTRY.by_name(word).plural
-        except UnknownKind:
-            truth = self._environment.truth
-            for name in truth.names():
-                if word.lower() in truth.resource(name).words:
-                    return name
-            raise
 
     def violate(self, text: str) -> None:
         """Record why the test has failed, for its report."""
@@ -561,8 +534,10 @@ def words_in(folder: Path, command: str) -> list[str]:
 
 def _image_in(folder: Path, text: str) -> str:
     """Return ``PATH`` or ``NAME=PATH`` with the path in a folder, if it exists there."""
-    paths = (path for path in (text, text.partition("=")[2]) if path and (folder / path).exists())
-    return next((f"{text.removesuffix(path)}{folder / path}" for path in paths), text)
+    for path in (text, text.partition("=")[2]):
+        if path and (folder / path).exists():
+            return f"{text.removesuffix(path)}{folder / path}"
+    return text
 
 
 def _kind_and_name(obj: Object) -> str:
