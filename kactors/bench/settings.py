@@ -91,7 +91,8 @@ class Settings:
 
     def with_plugins(self, profile: Profile, *, gangs: bool) -> Profile:
         """Return a profile with the additional plugins, and with GangScheduling if asked for."""
-        wanted = [GangScheduling.name] * gangs + [plugin.name for plugin in self.plugins]
+        wanted = [GangScheduling.name] if gangs else []
+        wanted += [plugin.name for plugin in self.plugins]
         enabled = {choice.name for choice in profile.multi_point}
         added = [PluginChoice(name) for name in dict.fromkeys(wanted) if name not in enabled]
         points = {name: self._at_point(name, profile) for name in profile.points}

@@ -129,7 +129,7 @@ def run_campaign(
     wanted = target.workload if result.is_exhaustive and not runner.out_of_time else ()
     matches = {text: any(text in name for name in names) for text in wanted}
     if matches and not (any(matches.values()) or result.found):
-        more = ", ..." * (len(names) > _NAMED_MAX)
+        more = ", ..." if len(names) > _NAMED_MAX else ""
         raise UnknownWorkload(f"--workload matches none of {', '.join(names[:_NAMED_MAX])}{more}")
     left_out = samples.installation.left_out if samples else ()
     unmatched = [

@@ -9,7 +9,6 @@ from itertools import chain, groupby
 from statistics import fmean, stdev
 from typing import Final, NamedTuple
 
-from kactors.bench.traces.cells import is_in_bytes
 from kactors.bench.traces.results.comparing import EXECUTABLE_COST, Comparison, Outcome, Result
 from kactors.bench.traces.results.job_figures import OTHER_CAUSES
 from kactors.bench.traces.results.meter import PodRecord
@@ -171,7 +170,9 @@ def _causes(comparison: Comparison, *, brief: bool) -> list[str]:
         for result in outcome.results:
             shares.update(result["jobs"]["waited_for"])
     names = [name for name, _ in shares.most_common(_CAUSES_SHOWN if brief else None)]
-    return names + [OTHER_CAUSES] * (len(names) < len(shares))
+    if len(names) < len(shares):
+        names.append(OTHER_CAUSES)
+    return names
 
 
 def _of_workload(
@@ -357,7 +358,7 @@ class PodTable:
         self._text = io.StringIO()
         self._starts: dict[int, int] = {}
         self._writer = csv.writer(self._text, lineterminator="\n")
-        units = ("_milli" if name == "cpu" else "_bytes" * is_in_bytes(name) for name in resources)
+        units = map(_unit_suffix, resources)
         requests = (_inert(name + unit) for name, unit in zip(resources, units, strict=True))
         names = PodRecord._fields
         self._writer.writerow(["policy", "seed", *names[:_SIZE], *requests, *names[_SIZE + 1 :]])
@@ -377,3 +378,10 @@ def _inert(text: str) -> str:
     """Return a text that a spreadsheet does not take for a formula."""
     text = " ".join(text.split())
     return f"'{text}" if text.startswith(("=", "+", "-", "@")) else text
+
+
+def _unit_suffix(resource: str) -> str:
+    """Return the end of the name of a resource's column, which states its unit."""
+    if resource == "cpu":
+        return "_milli"
+    return "_bytes" if is_in_bytes(resource) else ""

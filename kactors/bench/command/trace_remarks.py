@@ -57,10 +57,10 @@ def _on_window(comparison: Comparison, results: Sequence[Result]) -> Iterator[st
         )
     unfinished = {result["pods"]["running"] + result["pods"]["pending"] for result in results}
     if any(unfinished):
-        yield (
-            "The makespan is not that of the whole workload: it leaves out "
-            f"{'up to ' * (len(unfinished) > 1)}{counted(max(unfinished), 'unfinished pod')}."
-        )
+        pods = counted(max(unfinished), "unfinished pod")
+        if len(unfinished) > 1:
+            pods = f"up to {pods}"
+        yield f"The makespan is not that of the whole workload: it leaves out {pods}."
     if any(result["jobs"]["never_started"] for result in results):
         sections = ['"jobs waited for"']
         if any(it.section == STARVING_WAITS for it in figure_table(comparison, brief=True)):

@@ -261,7 +261,9 @@ def _held_up_work(workload: Workload, observed: Observed) -> str:
         event.resource in workload.affects or (event.is_custom and "spec" in str(event.fields))
         for _, event in observed.writes
     )
-    return "does not pass the change on to its pods" * bool(workload.affects and not has_arrived)
+    if workload.affects and not has_arrived:
+        return "does not pass the change on to its pods"
+    return ""
 
 
 def comparable(scenario: Scenario) -> Scenario:

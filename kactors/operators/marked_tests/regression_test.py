@@ -114,7 +114,7 @@ def _with_faults(
     """Return a test's source with another name and marker, and with faults."""
     indent = " " * function.col_offset
     has_long_name = any(argument.arg == "kactors_cluster" for argument in function.args.args)
-    call = f"{'kactors_' * has_long_name}cluster.inject("
+    call = "kactors_cluster.inject(" if has_long_name else "cluster.inject("
     inserted: dict[int, list[str]] = {}
     for part in parts:
         if part.faults:

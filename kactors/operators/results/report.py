@@ -6,6 +6,7 @@ from html import escape
 from pathlib import Path
 from typing import Any, Final
 
+from kactors.console.plain_text import counted
 from kactors.console.safe_output import shell_command
 from kactors.evidence.verdict import Judgement, accept_line
 from kactors.operators.results.findings import Found, Perturbation, Sighting, Tried
@@ -102,7 +103,8 @@ def _headline(result: Perturbation) -> str:
     runs = f"{result.runs} of {planned}" if result.untried else planned
     scope = f" in {len(result.workloads)} workloads" if len(result.workloads) > 1 else ""
     sorts = "faults or changes" if result.plans.get("spec") else "faults"
-    return f"{result.component}: {runs} runs with {sorts}{scope}" + f" ({counts})" * bool(counts)
+    text = f"{result.component}: {runs} runs with {sorts}{scope}"
+    return f"{text} ({counts})" if counts else text
 
 
 def as_text(
@@ -135,9 +137,9 @@ def as_text(
 
 def _title(finding: Found) -> str:
     faults = len(finding.outcome.scenario.plan)
-    runs = f"{finding.count} run{'s' * (finding.count != 1)}"
+    runs = counted(finding.count, "run")
     standing = " (accepted)" if finding.is_accepted else " (known from the baseline)"
-    title = f"{finding.outcome.signature}: {runs}, {faults} fault{'s' * (faults != 1)} needed"
+    title = f"{finding.outcome.signature}: {runs}, {counted(faults, 'fault')} needed"
     return title if finding.fails else title + standing
 
 
@@ -178,7 +180,9 @@ def _section(title: str, lines: Sequence[Line]) -> Iterator[str]:
         yield f"{title}:"
     for at_s, text in lines:
         line = text[:_LINE_MAX].replace("\n", " ")
-        yield f"{at_s:9.3f} s  {line}{'...' * (len(text) > _LINE_MAX)}"
+        if len(text) > _LINE_MAX:
+            line += "..."
+        yield f"{at_s:9.3f} s  {line}"
 
 
 def as_html(result: Perturbation, files: Sequence[Path | None], judgement: Judgement) -> str:
@@ -204,13 +208,15 @@ def as_html(result: Perturbation, files: Sequence[Path | None], judgement: Judge
         lines = [
             f"{plan.text}: {plan.signature}" if plan.signature else plan.text for plan in plans
         ]
-        rows.append(
-            folded(f"{workload}: {len(plans)} run" + f", {failed} failed" * bool(failed), lines)
-        )
+        summary = f"{workload}: {len(plans)} run"
+        if failed:
+            summary += f", {failed} failed"
+        rows.append(folded(summary, lines))
     if result.stand_ins:
         rows += (heading("Stand-ins to fill in"), tag("pre", escape(result.stand_ins)))
     count = len(result.found)
-    title = f"{result.component}: {count or 'no'} finding{'s' * (count != 1)}"
+    findings = counted(count, "finding") if count else "no findings"
+    title = f"{result.component}: {findings}"
     facts = tag(
         "p", escape(f"{_headline(result)} · {result.cpu_s:.0f} CPU seconds"), class_="facts"
     )

@@ -79,7 +79,9 @@ class Fact(NamedTuple):
         """The field with its value, unless that is sensitive and not one of our own markers."""
         if is_sensitive(self.path) and not MARKER.fullmatch(self.value):
             return f"{self.path}: {REDACTED}"
-        return f"{self.path}: {self.value[:_SHOWN_MAX]}{'...' * (len(self.value) > _SHOWN_MAX)}"
+        if len(self.value) > _SHOWN_MAX:
+            return f"{self.path}: {self.value[:_SHOWN_MAX]}..."
+        return f"{self.path}: {self.value}"
 
 
 Snapshot = frozenset[Fact]

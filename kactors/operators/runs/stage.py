@@ -239,8 +239,9 @@ def started(scenario: Scenario, name: str, seed: int) -> Iterator[Stage]:
 def created_definitions(scenario: Scenario, name: str) -> list[Object]:
     """Return the CRDs that a program creates after its start, as manifests."""
     with started(scenario, name, 0) as stage, stage.observation.output_kept():
-        for _ in range(_START_S * stage.environment.is_up):
-            stage.environment.second()
+        if stage.environment.is_up:
+            for _ in range(_START_S):
+                stage.environment.second()
         stored = stage.environment.truth.objects("customresourcedefinitions").values()
         given = set(map(name_of, scenario.workload))
         return [

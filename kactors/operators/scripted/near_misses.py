@@ -101,7 +101,8 @@ class NearMisses:
         asked = tuple(value for _, value in pattern.where)
         values = self._fields[pattern]
         if count := values[asked] if asked else count:
-            sent = description + f" with {_fields_text(names, asked)}" * bool(asked) + " was sent"
+            fields = f" with {_fields_text(names, asked)}" if asked else ""
+            sent = f"{description}{fields} was sent"
             return _too_few(sent, count, occurrence, may_be_lost=isinstance(pattern, Delivered))
         nearest = _nearest(asked, values, partial(_fields_text, names))
         return f"No {description} had {_fields_text(names, asked)}.{hint}{nearest}"
@@ -165,7 +166,8 @@ def _too_few(description: str, count: int, occurrence: int, *, may_be_lost: bool
     """Return the message for an event that occurred too few times."""
     text = f"{description[0].upper()}{description[1:]} {_times_text(count)}"
     if count >= occurrence:
-        return f"{text}, but too early or too late for the fault{', or it was lost' * may_be_lost}."
+        text += ", but too early or too late for the fault"
+        return f"{text}, or it was lost." if may_be_lost else f"{text}."
     return f"{text}, and the fault waits for number {occurrence}."
 
 

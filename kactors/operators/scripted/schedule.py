@@ -43,7 +43,7 @@ class Replay:
     is_ideal: bool = attrs.field(default=False, repr=False)
 
     def __str__(self) -> str:
-        seed = f"{self.seed}{_IDEAL * self.is_ideal}"
+        seed = f"{self.seed}{_IDEAL}" if self.is_ideal else str(self.seed)
         if self.kept is None:
             return seed
         return f"{seed}:{','.join(f'{part}.{position}' for part, position in self.kept)}"

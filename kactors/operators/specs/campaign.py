@@ -246,7 +246,7 @@ class SpecCampaign:
                 self._learn(sample, probe, reactions)
             checks.queue += probes[len(batch.reactions) :]
             seconds = sum(one.seconds for reactions in batch.reactions for one in reactions)
-            return seconds + IDLE_S * bool(batch.watched)
+            return seconds + IDLE_S if batch.watched else seconds
 
         experiments = [checks.steps.experiment(probe) for probe in probes]
         # Half of the remaining time, so that its suspicions can still be confirmed.
@@ -295,7 +295,7 @@ class SpecCampaign:
         if any(tried.pattern == PATTERN for tried in self.ledger.tried):
             return "no change of the spec has had an effect"
         is_refused = any(one.refused for one in self.samples) and not self.ledger.planned[PATTERN]
-        return "every change of the spec was refused" * is_refused
+        return "every change of the spec was refused" if is_refused else ""
 
     def warnings(self) -> Iterator[Notice]:
         """Yield a sentence for each kind of change that could not be judged."""

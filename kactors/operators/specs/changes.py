@@ -107,7 +107,9 @@ class Edit:
         if self.value is None:
             return f"{self.field} is removed"
         text = shown_json(self.value, re.sub(r"\.\d+\b", "[]", self.field))
-        return f"{self.field} = {text[:_SHOWN_MAX]}{'...' * (len(text) > _SHOWN_MAX)}"
+        if len(text) > _SHOWN_MAX:
+            text = f"{text[:_SHOWN_MAX]}..."
+        return f"{self.field} = {text}"
 
 
 @attrs.frozen(eq=False)
@@ -132,7 +134,7 @@ class SpecChange:
         return f"{'.'.join(map(str, path))}-{verb}"
 
     def __str__(self) -> str:
-        provided = " (with placeholders for the objects that it names)" * self.provides
+        provided = " (with placeholders for the objects that it names)" if self.provides else ""
         if len(self.edits) == 1:
             return f"{self.edits[0]}{provided}"
         return f"{', '.join(edit.field for edit in self.edits)} are changed{provided}"
@@ -287,7 +289,8 @@ class _SchemaWalk:
         if known := known_value(path, schema, present, self.number):
             self._add(template, "known" if known.is_safe else "added", known.value, [known.marker])
             for value in known.bad:
-                self._add(template, "bad", value, [HUGE_CPU] * (HUGE_CPU in texts_in([value])))
+                markers = [HUGE_CPU] if HUGE_CPU in texts_in([value]) else []
+                self._add(template, "bad", value, markers)
         elif kind == "boolean":
             is_on = schema.get("default") if present is None else present
             self._add(template, "switched", not is_on)

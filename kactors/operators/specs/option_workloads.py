@@ -52,7 +52,9 @@ class OptionWorkloads:
 
     def is_candidate(self, change: SpecChange) -> bool:
         """Return whether a change is worth an experiment, because it may yield a workload."""
-        stems = (_stem(change), *[_OTHER_SWITCHES] * _is_switch(change))
+        stems = [_stem(change)]
+        if _is_switch(change):
+            stems.append(_OTHER_SWITCHES)
         names = (f"{stem}-{name}" for stem in stems for name in _NAMES)
         return change.edits[0].sort not in {"bad", "known"} and any(
             map(self.subject.is_wanted, names)

@@ -165,9 +165,11 @@ class Reaction:
             return "refused"
         kinds = sorted({fact.kind for fact in self.effects if not fact.path.startswith("status.")})
         effect = f"changes {', '.join(kinds)}" if kinds else "no effect"
-        return (
-            effect + ", declined" * bool(self.objection) + ", does not settle" * bool(self.waiting)
-        )
+        if self.objection:
+            effect += ", declined"
+        if self.waiting:
+            effect += ", does not settle"
+        return effect
 
     def as_json(self) -> dict[str, Any]:
         """Return the form in which a campaign is saved for ``--resume``."""
@@ -439,8 +441,10 @@ class Experimenter:
             json.dumps(obj.get("status")) for obj in (self._baseline.sample, self._resource)
         )
         is_meant = not only_explicit or bool(_DECLINES.search(self._warning))
-        texts += [self._warning] * (is_meant and shape_of(self._warning) not in usual)
-        texts += [status] * bool(_DECLINES.search(status) and not _DECLINES.search(before))
+        if is_meant and shape_of(self._warning) not in usual:
+            texts.append(self._warning)
+        if _DECLINES.search(status) and not _DECLINES.search(before):
+            texts.append(status)
         return self._environment.redactor.mask(next(filter(None, texts), ""))[-300:]
 
 

@@ -62,7 +62,10 @@ def diagnose_install(trial: Trial) -> Iterator[Diagnosis]:
     for event, subject, text, fix, helm, detail in installation.lifecycle.refusals:
         if event == INSTALL or event in trial.kinds:
             effect = f"{command_of(deployer, 'install' if event == INSTALL else 'upgrade')} fails"
-            effect += f" with Helm {helm}" * bool(helm) + f": {fix}" * bool(fix)
+            if helm:
+                effect += f" with Helm {helm}"
+            if fix:
+                effect += f": {fix}"
             severity = severity_with_helm(helm)
             yield Diagnosis(
                 severity, Cause.REFUSED, text, subject, event=event, effect=effect, detail=detail
@@ -273,7 +276,8 @@ def _late_products(
             title = f"needs {_names([need])}, which {_names([maker])} {verb} only"
             if is_synced(obj):
                 title = f"{name} in {wave_name(obj)} {title} in {wave_name(maker)}"
-                effect = f"Argo CD's {'first ' * (event == INSTALL)}sync never gets past that wave"
+                sync = "first sync" if event == INSTALL else "sync"
+                effect = f"Argo CD's {sync} never gets past that wave"
             else:
                 phase = next((p for p in phases_of(obj) if p.endswith(action)), "")
                 title = f"{hook_name(obj, phase) if phase else name} {title} after it"

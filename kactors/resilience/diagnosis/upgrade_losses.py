@@ -88,7 +88,7 @@ def _lasting(release: Release) -> tuple[Workload, ...]:
 
 def _needs(user: Workload) -> list[Identity]:
     """Return the identities of the deletable objects without which a workload has no pods."""
-    namespaces = [("Namespace", "", user.namespace)] * (user.namespace not in _IMMORTAL)
+    namespaces = [] if user.namespace in _IMMORTAL else [("Namespace", "", user.namespace)]
     return [*namespaces, *dict.fromkeys(map(identity_of, needs_of(user.manifest)))]
 
 
@@ -158,7 +158,9 @@ def _why_deleted(obj: Object) -> str:
     change = "has become a hook" if phases_of(obj) else "is not rendered for the upgrade"
     if "pre-upgrade" not in phases_of(obj):
         return f"{change}, and the installed one lacks the annotation {keep_annotation(obj)}"
-    return change + f", which lacks the annotation {RESOURCE_POLICY}: keep" * (not is_kept(obj))
+    if not is_kept(obj):
+        return f"{change}, which lacks the annotation {RESOURCE_POLICY}: keep"
+    return change
 
 
 def _lost_data(old: Release, new: Release, gone: Objects, event: str) -> Iterator[Diagnosis]:
@@ -245,7 +247,9 @@ def _abandoned_claims(old: Release, new: Release, gone: Objects, event: str) -> 
                 losses.append((all(empty[other] for other in others), text))
         adds_only_empty_claims = added and added <= empty.keys()
         if adds_only_empty_claims and unused.keys() & _claim_templates_of(before):
-            place = f" of the namespace {before.namespace}" * (before.namespace != heir.namespace)
+            place = ""
+            if before.namespace != heir.namespace:
+                place = f" of the namespace {before.namespace}"
             text = f"replaces StatefulSet {before.label}{place}, and gets other PVCs"
             losses.insert(0, (all(empty[volume] for volume in added), text))
         if losses:
@@ -367,8 +371,9 @@ def why_recreated(obj: Object) -> str:
     """Return why each upgrade creates an object anew, as a predicate; empty if it does not."""
     if is_recreated(obj):
         return "has Replace=true and Force=true, so each sync deletes and creates it again"
-    is_hook = is_upgrade_hook(obj) and is_replaced(obj)
-    return "is a hook, which each upgrade deletes and creates again" * is_hook
+    if is_upgrade_hook(obj) and is_replaced(obj):
+        return "is a hook, which each upgrade deletes and creates again"
+    return ""
 
 
 def _replaced_stores(release: Release, event: str) -> Iterator[Diagnosis]:

@@ -139,7 +139,7 @@ def _kept(new: Object, old: Object, fields: list[str]) -> Fix | None:
         put(patch, labels, "spec", "template", "metadata", "labels")
     caveat = "Otherwise delete the object with --cascade=orphan before the upgrade."
     summary = f"keep {listed(fields)} as in the old release"
-    return Fix(summary, (patch_of(new, patch),), caveat * bool(template_of(new)))
+    return Fix(summary, (patch_of(new, patch),), caveat if template_of(new) else "")
 
 
 def _leaving(release: Release, workload: Workload, old: Object) -> list[Object]:
@@ -270,7 +270,8 @@ def _reset_replicas(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
         effect, is_lower = f"the serving pods drop from {workload.replicas} to {least}", True
     is_lower = is_lower and not why_not_application(trial.installation.release, workload)
     change = patch_of(workload.manifest, {"spec": {"replicas": None}})
-    is_helm = applier_of(workload.manifest) is Deployer.HELM
+    if applier_of(workload.manifest) is Deployer.HELM:
+        effect += "; Helm 4 may fail with a conflict instead"
     caveat = "The upgrade that removes the field scales to one pod for a moment."
     yield Diagnosis(
         Severity.OUTAGE if is_lower else Severity.ADVICE,
@@ -279,7 +280,7 @@ def _reset_replicas(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
         workload.manifest,
         workload=workload.label,
         event=ROLLOUT,
-        effect=effect + "; Helm 4 may fail with a conflict instead" * is_helm,
+        effect=effect,
         fix=Fix("leave replicas to the autoscaler", (change,), caveat),
     )
 

@@ -61,12 +61,17 @@ def _tolerated_cordon(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:
     stays = [event for event in LOSSES if is_held and event in row and row[event].unending]
     change = patch_of(workload.manifest, workload.nested({"tolerations": others or None}))
     caveat = "Name the taints that it must tolerate by their keys."
+    title = (
+        f"{workload.label} tolerates the taint of a cordoned node, so its pods can return to a "
+        "drained node"
+    )
+    if stays:
+        title += ", and they stay on a lost one"
     for event in (*stays, *(event for event in DRAINS if event in row)):
         yield Diagnosis(
             Severity.OUTAGE if stays else Severity.ADVICE,
             Cause.TOLERATES_CORDON,
-            f"{workload.label} tolerates the taint of a cordoned node, so its pods can return to "
-            f"a drained node{', and they stay on a lost one' * bool(stays)}",
+            title,
             workload.manifest,
             workload=workload.label,
             event=event,

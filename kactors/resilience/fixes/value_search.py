@@ -160,7 +160,8 @@ def _forms_of(wanted: Any, present: Any) -> Iterator[Any]:
         elif wanted:
             yield yaml_text(wanted)
     elif isinstance(present, bool) and not isinstance(wanted, bool):
-        yield from [True] * isinstance(wanted, dict)
+        if isinstance(wanted, dict):
+            yield True
     elif isinstance(present, dict) and isinstance(wanted, dict):
         switch = {key: True for key in _SWITCHES if present.get(key) is False}
         yield from (switch, switch | wanted)

@@ -47,7 +47,9 @@ class Backend:
 
     def fits(self, port: Object) -> bool:
         """Return whether the calls would go to a port of a Service."""
-        keys = ["port", "name", *["targetPort"] * self.by_target]
+        keys = ["port", "name"]
+        if self.by_target:
+            keys.append("targetPort")
         return not self.port or any(self.port == str(port.get(key)) for key in keys)
 
 

@@ -333,7 +333,7 @@ class _Reader:
             return
         version, newest = obj["apiVersion"], resource.api_version
         minors = [minor for minor in range(OLDEST_MINOR, MINOR + 1) if _is_served(obj, minor)]
-        remedies = [f"use {newest}"] * (version != newest)
+        remedies = [] if version == newest else [f"use {newest}"]
         if minors:
             remedies.append(f"give --kubernetes 1.{minors[0 if MINOR in minors else -1]}")
         text = f"{obj['kind']}/{name_of(obj)} has an API version that 1.{self.minor} does not serve"

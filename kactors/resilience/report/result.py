@@ -311,7 +311,9 @@ class Result:
             if (sign := why_standalone(finding.cause, self.trial.installation, workload))
         ]
         fixes = (finding.values, *(change.document for change in finding.changes))
-        return caveats + [PLACEHOLDERS] * any(self.shown(fix) != fix for fix in fixes)
+        if any(self.shown(fix) != fix for fix in fixes):
+            caveats.append(PLACEHOLDERS)
+        return caveats
 
     def patched_files(self) -> dict[str, str]:
         """Return the files of a kustomization of the release with all fixes, by their names."""

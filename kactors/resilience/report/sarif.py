@@ -97,7 +97,7 @@ def _regression(result: Result, workload: Workload, application: Origin | None) 
     cells = {event: text for (one, event), text in result.failing_cells.items() if one == label}
     effects = "; ".join(f"in {ALL_EVENTS[event]}, {text}" for event, text in cells.items())
     ids = ", ".join(result.regression(label, event).id for event in cells)
-    prefix = f"{result.name}: " * bool(application)
+    prefix = f"{result.name}: " if application else ""
     sentences = (
         f"{prefix}{label} is worse than the baseline: {effects}.",
         wording.regression_remedy(result, label),
@@ -135,7 +135,8 @@ def _fields(
     result: Result, finding: Finding, application: Origin | None
 ) -> Iterator[tuple[str, Any]]:
     # Two clusters may deploy the same line.
-    group, prefix = [finding], f"{result.name}: " * bool(application)
+    prefix = f"{result.name}: " if application else ""
+    group = [finding]
     sentences = (
         f"{prefix}{wording.title(finding)}.",
         *wording.effects(group),

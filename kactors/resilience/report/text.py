@@ -23,7 +23,9 @@ def table_lines(result: Result) -> Iterator[str]:
     """Yield the answer and the table, which are known before the search for fixes."""
     yield f"{result.name}: {result.judgement.headline}"
     yield wording.answer(result)
-    yield from ["", f"{wording.NEWLY_ASSUMED}:"] * bool(result.new_assumptions)
+    if result.new_assumptions:
+        yield ""
+        yield f"{wording.NEWLY_ASSUMED}:"
     for sentence in wording.new_assumptions(result):
         yield from _wrapped(sentence, "- ")
     if not result.workloads:
@@ -31,7 +33,10 @@ def table_lines(result: Result) -> Iterator[str]:
     yield ""
     yield from _aligned(_table(result, mark="*"))
     yield ""
-    yield from _wrapped(wording.legend(result) + " A * marks a finding." * bool(result.findings))
+    legend = wording.legend(result)
+    if result.findings:
+        legend += " A * marks a finding."
+    yield from _wrapped(legend)
     yield from wording.regressions(result)
 
 
@@ -40,9 +45,11 @@ def finding_lines(result: Result) -> Iterator[str]:
     was_brief = False
     for number, group in enumerate(result.groups, 1):
         first = group[0]
-        yield from [""] * (not (was_brief and first.is_brief))
+        if not (was_brief and first.is_brief):
+            yield ""
         if was_brief := first.is_brief:
-            fix = f" {wording.fix_text(result, group)}" * any(finding.fix for finding in group)
+            has_fix = any(finding.fix for finding in group)
+            fix = f" {wording.fix_text(result, group)}" if has_fix else ""
             yield from _wrapped(f"{wording.heading(group)}.{fix}", f"{number}. ")
         else:
             yield from _wrapped(wording.heading(group), f"{number}. ")
@@ -54,7 +61,8 @@ def finding_lines(result: Result) -> Iterator[str]:
         yield from ("The values of all fixes:", *indent(values, "    ").splitlines(), "")
     if outlook := wording.outlook(result):
         yield from _wrapped(f"{outlook} --patches DIR writes the fixes.")
-    yield from ["Assumptions:"] * bool(result.assumptions)
+    if result.assumptions:
+        yield "Assumptions:"
     for sentence in result.assumptions:
         yield from _wrapped(sentence, "- ")
     for warning in result.judgement.warnings:
@@ -97,10 +105,10 @@ def _table(result: Result, *, mark: str) -> list[list[str]]:
                 cells.append("-")
                 continue
             halves = (wording.outage_text(row[event]), wording.share_text(row[event]))
-            cells.append(
-                mark * bool(result.marks_in(workload.label, event))
-                + ", ".join(filter(None, halves))
-            )
+            cell = ", ".join(filter(None, halves))
+            if result.marks_in(workload.label, event):
+                cell = mark + cell
+            cells.append(cell)
         rows.append(cells)
     return rows
 
@@ -153,7 +161,9 @@ def _places(result: Result, objects: Sequence[Object], application: Origin | Non
     """Return a sentence with the files and lines of objects; none for standard input."""
     places = (place_of(result, obj, application) for obj in objects)
     texts = [f"{from_top(file).as_posix()}:{line}" for file, line in places if file.is_file()]
-    return [f"In {', '.join(dict.fromkeys(texts))}."] * bool(texts)
+    if not texts:
+        return []
+    return [f"In {', '.join(dict.fromkeys(texts))}."]
 
 
 def _markdown_finding(

@@ -43,7 +43,9 @@ def answer(result: Result) -> str:
         for f in entries
     )
     parts = (counted(n, k) if k in {MISTAKE, "choice"} else f"{n} {k}" for k, n in kinds.items())
-    counts = counted(len(entries), "finding") + f" ({', '.join(parts)})" * bool(entries)
+    counts = counted(len(entries), "finding")
+    if entries:
+        counts += f" ({', '.join(parts)})"
     if verdict == "inconclusive":
         return f"Not enough was tested for a verdict: {counts} so far."
     if verdict == "violated" and result.regressions is not None:
@@ -57,7 +59,7 @@ def answer(result: Result) -> str:
     scope = "" if _has_all_events(result.trial) else " in the events that were run"
     if result.regressions is not None:
         return f"Nothing fails against the baseline{scope}: {counts}."
-    other = "other " * bool(kinds["accepted"])
+    other = "other " if kinds["accepted"] else ""
     if is_gate:
         return f"No {other}mistake was found{scope}: {counts}."
     return f"No {other}finding reaches --fail-on {result.fail_on}{scope}: {counts}."
@@ -303,7 +305,7 @@ def outlook(result: Result) -> str:
         return f"With {fixes} together, {events} were run again without a finding."
     hidden = {finding.key for finding in result.findings if finding.was_hidden}
     titles = "; ".join(
-        finding.title + " (not found without the fixes)" * (finding.key in hidden)
+        f"{finding.title} (not found without the fixes)" if finding.key in hidden else finding.title
         for finding in fix_search.remaining
     )
     return f"With all fixes together, this remains: {titles}."

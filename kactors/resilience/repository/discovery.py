@@ -308,7 +308,11 @@ class _Walk:
         prefixes = [_prefixes_of(one, number) for number, one in enumerate(namesakes, 1)]
         distinct = next(row for row in zip(*prefixes, strict=True) if len({*row}) == len(row))
         own = distinct[namesakes.index(found)]
-        return f"{own}/" * bool(own) + name + f"@{cluster.as_posix()}" * bool(cluster.parts)
+        if own:
+            name = f"{own}/{name}"
+        if cluster.parts:
+            name += f"@{cluster.as_posix()}"
+        return name
 
 
 def _rendered(source: Folder | Deployed, flux: Flux) -> Rendering | None:

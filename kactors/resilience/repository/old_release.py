@@ -23,11 +23,10 @@ from kactors.scenario.path_kinds import STDIN
 
 def _without_old_release(tree: Tree, reason: object, baseline: Baseline | None) -> Earlier:
     """Return the warning that a release is checked like a new one."""
-    text = (
-        f"the version of {tree.title} cannot be checked, so there was no upgrade from it"
-        + ", and no finding counts as known" * (baseline is None)
-        + f": {' '.join(str(reason).split())}"
-    )
+    text = f"the version of {tree.title} cannot be checked, so there was no upgrade from it"
+    if baseline is None:
+        text += ", and no finding counts as known"
+    text += f": {' '.join(str(reason).split())}"
     return Earlier(None, baseline, (Notice("old-release-not-read", text),))
 
 
@@ -104,7 +103,7 @@ def at_revision(path: Path, options: Mapping[str, Any], look: Progress, new: Rea
         inner = path.resolve().relative_to(top)
         if not (tree.top / inner).exists():
             return _without_old_release(tree, f"it has no {inner}", baseline)
-        prefix = "previous_" * has_own_values
+        prefix = "previous_" if has_own_values else ""
         files = options[f"{prefix}values"]
         old_options = with_absolute_paths(options) | {
             "values": tuple(_values_in(tree, top, files, keeps_new_files=has_own_values)),

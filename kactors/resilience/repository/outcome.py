@@ -143,7 +143,7 @@ class Outcome:
     @property
     def headline(self) -> str:
         """The verdict, with what was checked."""
-        since = f" --from {self.previous}" * bool(self.previous)
+        since = f" --from {self.previous}" if self.previous else ""
         return f"{self.root} --all{since}: {self.judgement.headline}"
 
     @property
@@ -151,7 +151,8 @@ class Outcome:
         """The number of applications with each status."""
         counts = Counter(entry.status for entry in self.entries)
         parts = ", ".join(f"{counts[status]} {status}" for status in Status if counts[status])
-        return counted(len(self.entries), "application") + f": {parts}" * bool(parts) + "."
+        total = counted(len(self.entries), "application")
+        return f"{total}: {parts}." if parts else f"{total}."
 
     def verdict_of(self, entry: Entry) -> str | None:
         """Return the verdict that an application contributes; None if it has none."""

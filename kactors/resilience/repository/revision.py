@@ -150,7 +150,8 @@ def _write(top: Path, commit: str, copy: Path) -> None:
             _redirect_link(name, top, copy)
         else:
             _fill_pointer(copy / name, top / name, store)
-            charts += [Path(name).parent] * (Path(name).name == "Chart.yaml")
+            if Path(name).name == "Chart.yaml":
+                charts.append(Path(name).parent)
     for chart in charts:
         with suppress(OSError):  # the chart's reader reports what is missing
             _add_dependencies(top / chart, copy / chart)

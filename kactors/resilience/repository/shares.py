@@ -41,7 +41,8 @@ def divided(
         if manifest not in workloads:
             owners = owners or _nearest(manifest, [*releases, *workloads])
         for release, share in zip(releases, shares, strict=True):
-            share += [manifest] * (release in owners)
+            if release in owners:
+                share.append(manifest)
         if not owners or any(owner in workloads for owner in owners):
             rest.append(manifest)
     return shares, rest
@@ -53,7 +54,8 @@ def _nearest(manifest: Manifest, anchors: Sequence[Manifest]) -> list[Manifest]:
     def closeness(anchor: Manifest) -> tuple[int, int]:
         own, other = manifest.origin.file, anchor.origin.file
         shared = {own, *own.parents} & {other, *other.parents}
-        return len(shared), len(anchor.name) * (anchor.name in manifest.name)
+        matching_length = len(anchor.name) if anchor.name in manifest.name else 0
+        return len(shared), matching_length
 
     def is_near(anchor: Manifest) -> bool:
         if not manifest.namespace:  # it may be for the whole cluster

@@ -38,7 +38,9 @@ def _note(entry: Entry) -> str:
 def _children(outcome: Outcome, entry: Entry) -> list[str]:
     """Return what stands for the applications that a deployer holds up, if there are any."""
     count = outcome.children[entry.name]
-    return [f"{counted(count, 'application')} that it deploys"] * bool(count)
+    if not count:
+        return []
+    return [f"{counted(count, 'application')} that it deploys"]
 
 
 def lines(outcome: Outcome) -> Iterator[str]:
@@ -67,7 +69,8 @@ def markdown(outcome: Outcome) -> str:
     quiet = [entry for entry in entries if entry.status is Status.UNCHANGED and not entry.note]
     rows = [_row(outcome, entry) for entry in entries if entry not in quiet]
     parts = [f"## {escaped(outcome.headline)}\n\n{outcome.counts}\n"]
-    parts += ["| application | status | note |\n|---|---|---|"] * bool(rows) + rows
+    if rows:
+        parts += ["| application | status | note |\n|---|---|---|", *rows]
     parts += (f"\nWarning: {escaped(warning.with_id)}" for warning in outcome.own_warnings)
     for entry in entries:
         if entry.report and outcome.verdict_of(entry) == "held":

@@ -246,7 +246,8 @@ class Survey:
 
     def _enter_removal(self, old: Application, note: str = "") -> None:
         reason = "it is no longer deployed, and no event tests what depends on it"
-        reason += f". {note}" * bool(note)
+        if note:
+            reason += f". {note}"
         warning = Notice("application-removed", f"{old.name}: {reason}", application=old.name)
         self._entries[old] = Entry(old.name, old.origin, Status.REMOVED, reason, warning=warning)
 
@@ -377,7 +378,7 @@ class Survey:
             raise with_notes(problem, reading.source.ignored) from None
         self._note_use(check, result)
         is_new = self.options["previous"] and not (earlier.source or earlier.warnings)
-        reason = "".join(earlier.warnings) or "it has no old release" * bool(is_new)
+        reason = "it has no old release" if is_new else "".join(earlier.warnings)
         self._entries[new] = attrs.evolve(
             entry, status=Status.CHECKED, reason=reason, report=Report.of(result, new.origin)
         )

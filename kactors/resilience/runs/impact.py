@@ -107,7 +107,7 @@ class Impact:
         seconds = list(self.seconds)
         if self.unending:  # the run has ended early, and the outage would have gone on
             seconds += islice(cycle(second for second in self.seconds if second.down), 60)
-        lost = [second.lost * (in_outage or not second.down) for second in seconds]
+        lost = [second.lost if in_outage or not second.down else 0 for second in seconds]
         if len(seconds) < 60:  # it counts as a run in which the rest of the minute was quiet
             return sum(lost) / round(60 * self.calls / len(seconds))
         lost_until = [0, *accumulate(lost)]

@@ -14,6 +14,7 @@ from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated
 from kactors.api.pods import Amounts, amounts_of, is_terminal, total_requests
 from kactors.cluster.topology import NodePool, Topology
+from kactors.console.plain_text import counted
 from kactors.resilience.inputs.release import HOSTNAME, REQUIRED, ZONE, Release, Workload
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scheduler.resources import Resources, pod_requests
@@ -269,10 +270,10 @@ def like_dump(dump: Dump, release: Release) -> Cluster:
     zones = {node.zone for node in chosen}
     topology = Topology(masters=1, pools=tuple(pools), zones=(_NO_ZONE,), dns_replicas=0)
     count = f"{len(chosen)} of the {len(dump.nodes)}" if len(chosen) < len(dump.nodes) else "the"
-    text = f"{count} nodes of the dump, as n1 to n{len(chosen)}, in {len(zones)} zone"
+    text = f"{count} nodes of the dump, as n1 to n{len(chosen)}, in {counted(len(zones), 'zone')}"
     classes = (*dump.of("StorageClass"), *dump.of("PriorityClass"))
     own = tuple(obj for obj in classes if not name_of(obj).startswith("system-"))
-    return Cluster(topology, text + "s" * (len(zones) > 1), own, is_given=True)
+    return Cluster(topology, text, own, is_given=True)
 
 
 def _is_pod_of(workload: Workload, pod: Object) -> bool:

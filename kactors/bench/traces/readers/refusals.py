@@ -153,9 +153,10 @@ def _doubt(name: str, layout: Layout, arrivals: Sequence[str]) -> str | None:
     if not _DESCRIPTIVE.search(name):
         for resource, pattern in _RESOURCES.items():
             if pattern.search(name):
+                unit = ":MiB" if resource == "memory" else ""
                 return (
                     f"the column {name} seems to hold an amount that would be lost: give its "
-                    f"meaning, as in {option}{resource}={name}{':MiB' * (resource == 'memory')}"
+                    f"meaning, as in {option}{resource}={name}{unit}"
                     + ("" if layout.nodes else ", followed by :per-job if it is a job's total")
                 )
         if _WORKERS.search(name) and layout.nodes:

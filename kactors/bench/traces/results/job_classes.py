@@ -152,6 +152,8 @@ def _size_class(requests: Mapping[str, int]) -> _Key:
     if not count:
         return _Key(resource=resource, name="no cores or GPUs")
     most = 1 << (count - 1).bit_length()
-    unit = _UNITS[resource] + "s" * (most != 1) if resource in _UNITS else resource
+    unit = _UNITS.get(resource, resource)
+    if resource in _UNITS and most != 1:
+        unit += "s"
     amounts = f"{most // 2 + 1:,} to {most:,}" if most > 2 else most
     return _Key(bool(devices), resource, most, f"{amounts} {unit}")

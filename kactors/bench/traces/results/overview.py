@@ -76,10 +76,11 @@ class Overview:
         when = f"over {_span(self.span_s)}" if self.span_s else "at once"
         jobs = f"{counted(self.jobs, 'job')} with {counted(self.pods, 'pod')}"
         nodes = counted(self.nodes, "node")
+        arrive = "arrives" if self.jobs == 1 else "arrive"
         lines.append(
             f"Before inflation, the trace has {jobs}, and {nodes}."
             if self.inflated
-            else f"{jobs} arrive{'s' * (self.jobs == 1)} {when}, on {nodes}."
+            else f"{jobs} {arrive} {when}, on {nodes}."
         )
         over = f"over {_span(self.load_span_s)}"
         for name, requested in self.requests.items():
@@ -112,7 +113,9 @@ def _span(seconds: float) -> str:
 def _amount(name: str, amount: float) -> str:
     if is_in_bytes(name):
         return f"{_number(amount / GIB)} GiB"
-    return _number(amount) + (f" core{'s' * (amount != 1)}" if name == "cpu" else "")
+    if name == "cpu":
+        return f"{_number(amount)} {'core' if amount == 1 else 'cores'}"
+    return _number(amount)
 
 
 class _Sums:

@@ -4,7 +4,6 @@ Where Go writes a complaint such as ``%!d(string=a)`` into its output, these fun
 `ValueError`, because no valid object would come of it.
 """
 
-import math
 import re
 from typing import Any, Final
 
@@ -100,8 +99,7 @@ def _formatted(value: Any, verb: str, flags: str, width: int, precision: int | N
         literal = "'\\''" if character == "'" else f"'{quoted(character)[1:-1]}'"
         text = {"c": character, "q": literal, "U": f"U+{value:04X}"}[verb]
     else:
-        plus = "+" in flags and verb != "v"
-        sign = "-" if math.copysign(1, value) < 0 else "+" if plus else " " * (" " in flags)
+        sign = _sign_of(value, verb, flags)
         text = _digits(abs(value), verb, flags, precision)
         if isinstance(value, int) and precision is not None and verb not in "eEfFgG":
             flags = flags.replace("0", "")
@@ -132,3 +130,12 @@ def _string(text: str, verb: str) -> str:
     if verb != "q":
         raise ValueError(f"%{verb} cannot print a string")
     return quoted(text)
+
+
+def _sign_of(value: float, verb: str, flags: str) -> str:
+    """Return what Go writes before the digits of a number."""
+    if math.copysign(1, value) < 0:
+        return "-"
+    if "+" in flags and verb != "v":
+        return "+"
+    return " " if " " in flags else ""

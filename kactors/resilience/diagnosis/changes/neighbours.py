@@ -119,7 +119,8 @@ class Neighbourhood:
         workloads, diagnoses = self.after[name].workloads, {}
         for (holder, offer, cause), clause, remedy in (*self._lost(name), *self._misled(name)):
             (kind, _, target), part = offer
-            subject = f"the {'port' if kind == 'Service' else 'key'} {part} of " * bool(part)
+            noun = "port" if kind == "Service" else "key"
+            subject = f"the {noun} {part} of " if part else ""
             title = f"{title_of(holder)} needs {subject}{kind} {target}{clause}"
             diagnoses[title] = Diagnosis(
                 Severity.BROKEN,

@@ -68,7 +68,8 @@ def render_application(space: Workspace, application: Manifest) -> Rendering:
         )
     space.warn_unread(spec, _HARMLESS)
     automated = spec.map("syncPolicy").data.get("automated")
-    inherited += ["Prune=false"] * (automated is not None and not field(automated, "prune"))
+    if automated is not None and not field(automated, "prune"):
+        inherited.append("Prune=false")
 
     def with_options(manifest: Manifest) -> Manifest:
         own = manifest.fields("metadata").map("annotations").text(SYNC_OPTIONS)
@@ -270,7 +271,9 @@ def generated_applications(space: Workspace, application_set: Manifest) -> Itera
             if isinstance(name, str) and not any("{{" in text for text in texts_in(needed)):
                 yield Manifest(obj, application_set.origin)
             else:
-                folder = f", or check the folder {parameters.get('path')}" * ("path" in parameters)
+                folder = ""
+                if "path" in parameters:
+                    folder = f", or check the folder {parameters['path']}"
                 message = (
                     f"the template of {application_set} needs Argo CD: save the output of "
                     f"`argocd appset generate -o yaml` in the repository and check that{folder}"

@@ -126,7 +126,8 @@ class Flux:
     def _absence(self, reference: Fields, user: Manifest, kind: str) -> str:
         """Return a clause that names a missing object, and says where it was expected."""
         name, namespace = reference.text("name"), reference.text("namespace") or user.namespace
-        text, place = f"{kind} {name}", f" in the namespace {namespace}" * bool(namespace)
+        text = f"{kind} {name}"
+        place = f" in the namespace {namespace}" if namespace else ""
         files = [
             m.origin.file for m in self.space.repository.manifests(kind, name) if m.name == name
         ]
@@ -221,10 +222,10 @@ class Flux:
         spec = spec or kustomization.fields()
         _, folder = self._in_source(spec.map("sourceRef"), kustomization, spec.text("path"))
         if not folder.is_dir():
-            advice = f". Give the cluster's folder, with --release {kustomization.name}"
-            raise InvalidScenario(
-                f"{spec.owner}: there is no folder {folder}" + advice * ("${" in str(folder))
-            )
+            text = f"{spec.owner}: there is no folder {folder}"
+            if "${" in str(folder):
+                text += f". Give the cluster's folder, with --release {kustomization.name}"
+            raise InvalidScenario(text)
         return folder
 
     def _data(self, reference: Fields, user: Manifest) -> dict[str, str] | None:
@@ -398,7 +399,8 @@ class Flux:
             root, chart = self._in_source(reference, user, name)
             if not is_chart(chart):
                 raise InvalidScenario(f"{spec.owner}: there is no chart at {chart}")
-            metadata += [_REVISION] * (template.text("reconcileStrategy") == "Revision")
+            if template.text("reconcileStrategy") == "Revision":
+                metadata.append(_REVISION)
         files = [inside(root, root / file) for file in template.texts("valuesFiles")]
         if files and chart / "values.yaml" not in files:
             text = f"values.yaml was used, though valuesFiles of {release} omits it"
@@ -407,7 +409,9 @@ class Flux:
             )
         optional = template.get("ignoreMissingValuesFiles", bool)
         values = [v for f in files for v in values_files(chart, f, spec, may_be_missing=optional)]
-        return chart, values, ".".join(metadata + ["1"] * bool(files))  # the first generation
+        if files:
+            metadata.append("1")  # the first generation
+        return chart, values, ".".join(metadata)
 
     def _tracks_digests(self) -> bool:
         """Return whether helm-controller lacks the flag, which may be in a patch or in values."""

@@ -39,7 +39,7 @@ class Repository:
 
     def __init__(self, path: Path) -> None:
         path = path.resolve()
-        self._folders = [*[path] * path.is_dir(), *path.parents]
+        self._folders = [path, *path.parents] if path.is_dir() else list(path.parents)
         top = next((folder for folder in self._folders if (folder / ".git").exists()), None)
         self.manifests = cache(self._search)
         #: The direct includes of each path that `kustomize.included_by` has visited.

@@ -345,7 +345,13 @@ class _Selection:
         # A Kustomization replaces the HelmRelease of its name, to which it leads.
         ordered = sorted(self._expanded(manifests), key=lambda m: m.obj["kind"] != "HelmRelease")
         uses = Counter(map(str, ordered))
-        return {m.name + f".{m.namespace}" * (uses[str(m)] > 1): m for m in ordered}
+        by_name = {}
+        for manifest in ordered:
+            name = manifest.name
+            if uses[str(manifest)] > 1:
+                name += f".{manifest.namespace}"
+            by_name[name] = manifest
+        return by_name
 
     def _command(self, path: Path, *names: str) -> str:
         options = [f"--values={file}" for file in self.given.values]
