@@ -9,6 +9,7 @@ from itertools import chain, groupby
 from statistics import fmean, stdev
 from typing import Final, NamedTuple
 
+from kactors.bench.traces.cells import is_in_bytes
 from kactors.bench.traces.results.comparing import EXECUTABLE_COST, Comparison, Outcome, Result
 from kactors.bench.traces.results.job_figures import OTHER_CAUSES
 from kactors.bench.traces.results.meter import PodRecord

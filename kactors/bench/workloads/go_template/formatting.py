@@ -4,6 +4,7 @@ Where Go writes a complaint such as ``%!d(string=a)`` into its output, these fun
 `ValueError`, because no valid object would come of it.
 """
 
+import math
 import re
 from typing import Any, Final
 
