@@ -40,5 +40,8 @@ def regression(name: str, figure: str, change: object) -> Notice:
 
 def still_waiting(count: int, first: str, reason: str) -> Notice:
     """Return the warning about the pods that have no node at the end of a replay."""
-    text = f"pods that still wait at the end: {count:,}; the first is {first}: {reason}"
+    text = (
+        f"pods that still wait at the end: {count:,}; the first is {first}: {reason}; check that "
+        "the nodes can take these pods"
+    )
     return Notice("pods-still-wait", text)

@@ -290,7 +290,11 @@ class _Campaign:
             was_judged = changes > 0 or any(tried.is_judged for tried in ledger.tried)
             evidence += (
                 fault_took_effect(observed=had_effect),
-                Evidence("run-judged", "none of the runs with faults was judged", was_judged),
+                Evidence(
+                    "run-judged",
+                    "none of the runs with faults was judged: see the warnings for the reasons",
+                    was_judged,
+                ),
             )
         # The runs' own conditions are not needed if a change has shown that the operator works.
         if not changes:

@@ -133,7 +133,12 @@ def run_campaign(
         raise UnknownWorkload(f"--workload matches none of {', '.join(names[:_NAMED_MAX])}{more}")
     left_out = samples.installation.left_out if samples else ()
     unmatched = [
-        Notice("no-such-workload", f"--workload {quote(text)} matches no workload", value=text)
+        Notice(
+            "no-such-workload",
+            f"--workload {quote(text)} matches no workload: correct it, or leave it out to test "
+            "all",
+            value=text,
+        )
         for text in wanted
         if not matches[text]
     ]

@@ -97,7 +97,9 @@ def command(directory: PlayDirectory, name: str, /, **arguments: Any) -> Any:
         link.sendall(json.dumps({"name": name, "arguments": arguments}).encode() + b"\n")
         line = answers.readline()
     if not line:
-        raise CannotPlay("the cluster has stopped in the meantime")
+        raise CannotPlay(
+            "the cluster has stopped in the meantime: start it again with `kactors play`"
+        )
     answer = json.loads(line)
     if "error" in answer:
         raise CannotPlay(answer["error"])

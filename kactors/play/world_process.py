@@ -373,7 +373,7 @@ class _World:
             case "status":
                 pass
             case _:
-                raise CannotPlay(f"there is no command {name!r}")
+                raise CannotPlay(f"there is no command {name!r}: see `kactors play --help`")
         return ""
 
     def _rehearse(self, name: str) -> None:

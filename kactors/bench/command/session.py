@@ -54,7 +54,11 @@ class Session:
     def judgement(self) -> Judgement:
         """The verdict so far."""
         runner = self.options.runner
-        lack = "the time limit ended the measurement" if runner.out_of_time else "it is incomplete"
+        lack = (
+            "the time limit ended the measurement: raise --max-time"
+            if runner.out_of_time
+            else "it is incomplete"
+        )
         evidence = (
             Evidence("measurement-finished", lack, self.complete),
             Evidence(

@@ -110,7 +110,12 @@ def _prepare(
         text = f"the nodes are assumed to have {NODE_SIZE}: give theirs with --node-size"
         warnings.append(assumption("node-size", text))
     if options.shifts and len(contenders) == 1:
-        warnings.append(omission("shifts", "--shifts has no effect with only one policy"))
+        warnings.append(
+            omission(
+                "shifts",
+                "--shifts has no effect with only one policy: add another --policy to compare with",
+            )
+        )
     if options.baseline is not None:
         comparison.baseline = read_baseline(options.baseline, comparison, warnings.append)
     for contender in contenders:
@@ -130,12 +135,19 @@ def _prepare(
 def _options_without_effect(trace: Trace, options: BenchOptions) -> Iterator[Notice]:
     if options.pods is not None and options.pods > trace.pods:
         within = "" if options.until is None else " within --until"
-        text = f"--pods has no effect, because the trace has only {trace.pods:,}{within}"
+        text = (
+            f"--pods has no effect, because the trace has only {trace.pods:,}{within}; leave it out"
+        )
         yield omission("pods", text)
     if options.speedup and not (options.until or any(event.at_ns for event in trace.events())):
-        yield omission("speedup", "--speedup has no effect, because all pods arrive at once")
+        yield omission(
+            "speedup", "--speedup has no effect, because all pods arrive at once; leave it out"
+        )
     if options.share_gpus and not any(note.code == "gpu-share-rounded" for note in trace.notes):
-        text = "--share-gpus shares nothing, because no pod requests a fraction of one GPU"
+        text = (
+            "--share-gpus shares nothing, because no pod requests a fraction of one GPU; leave "
+            "it out"
+        )
         yield omission("share-gpus", text)
 
 
@@ -230,7 +242,10 @@ def _generated_trace(options: BenchOptions, description: str) -> Trace:
             it._replace(at_ns=it.at_ns - dates[0]) if it.at_ns >= dates[0] else it for it in changes
         ]
         changes.sort(key=lambda change: change.at_ns)
-        text = "the generated pods begin to arrive at the first date of a node"
+        text = (
+            "the generated pods begin to arrive at the first date of a node; remove the dates to "
+            "have all nodes from the start"
+        )
         texts.append(assumption("first-date", text))
     trace = generate(
         description,

@@ -142,7 +142,10 @@ def _regressions(results: Sequence[Rounds], earlier: Earlier, tolerance: float) 
     for result in results:
         comparison = result.compared(earlier)
         if comparison is None:
-            text = f"{result.title}: there is no throughput to compare with the baseline"
+            text = (
+                f"{result.title}: there is no throughput to compare with the baseline; check why "
+                "no pod was measured"
+            )
             yield Notice("regression", text, name=result.title, figure="no-throughput")
         elif comparison.differs and comparison.ratio < 1 - tolerance:
             yield regression(result.title, "throughput", comparison.verdict)

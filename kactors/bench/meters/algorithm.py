@@ -184,7 +184,10 @@ class AlgorithmRun:
 
     def _update(self, operation: UpdateAny, obj: Object) -> None:
         if not self.model.update(self.model.as_created(obj), operation.subresources):
-            text = f"step {operation.index} updates missing objects"
+            text = (
+                f"step {operation.index} updates missing objects: create them in an earlier step, "
+                "or correct the names"
+            )
             self._record.warnings.append(omission("update-of-missing", text))
 
     def _sleep(self, seconds: float) -> None:

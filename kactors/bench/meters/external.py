@@ -284,7 +284,7 @@ def _output_of(words: Sequence[str]) -> str:
 def _read_config(file: Path) -> Object | None:
     """Return a KubeSchedulerConfiguration; None if the file is something else."""
     if not file.is_file():
-        raise BenchError(f"--scheduler: there is no configuration file {file}")
+        raise BenchError(f"--scheduler: there is no configuration file {file}: correct the path")
     if (value := find_scheduler_config(file)) is None:
         return None
     profiles = value.get("profiles") or []

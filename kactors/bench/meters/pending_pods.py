@@ -175,7 +175,8 @@ class PendingPods:
         if pending := sum(key in self._unbound for key in keys):
             text = (
                 f"step {operation.index} ended with {pending} of its {len(keys)} pods pending: as "
-                f"upstream, it waits for any {len(keys)} pods of namespace {operation.namespace}"
+                f"upstream, it waits for any {len(keys)} pods of namespace {operation.namespace}; "
+                "give the step its own namespace to wait for its own pods"
             )
             self._record.warnings.append(doubt("pending-pods", text))
 

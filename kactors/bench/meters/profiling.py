@@ -57,7 +57,10 @@ class MeasuredCore(SchedulerCore):
         self._pending = pending
         self.error: Exception | None = None
         if self.config.extenders:
-            text = "extenders cannot be reached, so each request to them fails"
+            text = (
+                "extenders cannot be reached, so each request to them fails: remove them from "
+                "the configuration, or use --meter live"
+            )
             record.warnings.append(doubt("extenders", text))
         if settings.profile:
             record.profile = self._watch_plugins()

@@ -42,7 +42,12 @@ def violations(record: WorkloadRecord) -> list[Notice]:
     # A text names the amount, so it changes if the scheduler adds to an excess of the dump.
     inherited = dict.fromkeys(over_committed(nodes, given))
     record.warnings += (
-        doubt("overfull-dump", f"already in the dump: {text}") for text in inherited
+        doubt(
+            "overfull-dump",
+            f"already in the dump: {text}; the scheduler is not to blame, so check that node in "
+            "your cluster",
+        )
+        for text in inherited
     )
     # No kubelet refuses a resize that does not fit, and the scheduler is not to blame for it.
     unresized = [pod for pod in pods if _node_of(pod) not in record.resized]
@@ -57,7 +62,8 @@ def violations(record: WorkloadRecord) -> list[Notice]:
     elif record.evicted or any(map(_hard_constraints, placed)):
         note = (
             "topology spread and the need for evictions were not checked, because the workload "
-            "deletes or changes objects, or adds nodes, after its first pods"
+            "deletes or changes objects, or adds nodes, after its first pods; use a workload "
+            "without such steps to check them"
         )
         record.warnings.append(unmeasured("spread-and-evictions", note))
     if record.complete:

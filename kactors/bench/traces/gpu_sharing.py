@@ -45,7 +45,9 @@ def share_gpus(trace: Trace) -> Trace:
         TraceError: the trace has no GPUs.
     """
     if GPU not in trace.resources:
-        raise TraceError(f"{trace.title}: there are no GPUs to share: nothing has {GPU}")
+        raise TraceError(
+            f"{trace.title}: there are no GPUs to share: nothing has {GPU}; leave out --share-gpus"
+        )
     return attrs.evolve(
         trace,
         events=lambda: _shared_events(trace.events()),

@@ -77,7 +77,10 @@ class Inflation:
             else:
                 has_changes = True
         if has_changes:
-            text = "with inflation all nodes exist from the start, and never change"
+            text = (
+                "with inflation all nodes exist from the start, and never change; leave out "
+                "--inflate to replay their changes"
+            )
             notes.append(assumption("inflated-nodes", text))
         jobs = [(pods, sum(_request(pod, resource) for pod in pods)) for pods in members.values()]
         capacity = sum(NodeFacts.of(node).allocatable.get(resource) for node in nodes.values())

@@ -84,7 +84,10 @@ class Window:
                 elif entry.action == "remove":
                     present.discard(entry.name)
                 if len(present) > NODES_MAX:
-                    raise TraceError(f"the trace has too many nodes: the limit is {NODES_MAX:,}")
+                    raise TraceError(
+                        f"the trace has too many nodes: the limit is {NODES_MAX:,}; use a part of "
+                        "the cluster"
+                    )
                 yield entry
                 continue
             room = self._most_pods - self._pods if self._most_pods else entry.replicas
@@ -150,7 +153,10 @@ class Window:
     def _notes(self) -> Iterator[Notice]:
         for name, most in sorted(self.requested.items()):
             if not self._offered[name]:
-                text = f"pods request {name}, which no node has, so they are never scheduled"
+                text = (
+                    f"pods request {name}, which no node has, so they are never scheduled: add it "
+                    "to --node-size or to the list of nodes"
+                )
                 yield doubt(f"no-node-has-{name}", text)
             elif most > self._offered[name]:
                 field = "gpu" if name == GPU else name

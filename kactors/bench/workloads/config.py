@@ -219,7 +219,8 @@ class WorkloadEntry:
         notes += [
             omission(
                 f"parameter-{name}",
-                f"the parameter {name} is ignored: only Go code in upstream's tests reads it",
+                f"the parameter {name} is ignored: only Go code in upstream's tests reads it, so "
+                "you can remove it",
             )
             for name in params.unused
         ]
@@ -230,7 +231,10 @@ class WorkloadEntry:
             )
         topics = workload.part("threshold")
         if topics and isinstance(topics.value, dict) and self.threshold is None:
-            text = "the threshold was not checked: it has no topic for the file's folder"
+            text = (
+                "the threshold was not checked: it has no topic for the file's folder; add one, "
+                "or give the threshold as a single number"
+            )
             notes.append(unmeasured("threshold-topic", text))
         selector = ThresholdSelector.of(workload, case, notes)
         scheduler_part = case.part("schedulerConfigPath")
@@ -338,7 +342,7 @@ def ignored_settings(file: Path) -> tuple[Notice, ...]:
         omission(
             path[-1],
             f"{'.'.join(path)} in {file.name} is ignored: it applies only to a --scheduler "
-            "executable",
+            "executable; give one, or remove the setting",
         )
         for path in (("parallelism",), ("clientConnection", "qps"), ("clientConnection", "burst"))
         if field(config, *path)
@@ -363,7 +367,10 @@ def _read_operations(case: Part, params: Params, notes: list[Notice]) -> tuple[O
         operations += read_operations(step, len(operations), params, default_pod)
     measurements = _measurements(case, operations)
     if len(measurements) > 1:
-        text = f"of its {len(measurements)} measurements only the last is taken"
+        text = (
+            f"of its {len(measurements)} measurements only the last is taken: put the others into "
+            "workloads of their own"
+        )
         notes.append(unmeasured("earlier-measurements", text))
     return tuple(
         attrs.evolve(operation, measured=False)

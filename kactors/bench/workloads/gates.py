@@ -89,10 +89,14 @@ def ignored_input(objects: Iterable[Object], opened: frozenset[str]) -> Iterator
                     yield omission(
                         f"{obj['kind']}.{name}",
                         f"spec.{name} of a {obj['kind']} is ignored: each pod has its own "
-                        "priority, and is preempted on its own",
+                        "priority, and is preempted on its own; set priorityClassName in the "
+                        "pods instead",
                     )
         if obj["kind"] == "ResourceSlice":
             devices = field(obj, "spec", "devices", default=())
             if any(device.get("bindingConditions") for device in devices):
-                text = "no driver sets the bindingConditions of devices, so no pod waits for them"
+                text = (
+                    "no driver sets the bindingConditions of devices, so no pod waits for them; "
+                    "expect longer waits in a real cluster"
+                )
                 yield omission("bindingConditions", text)

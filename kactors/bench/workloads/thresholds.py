@@ -55,7 +55,8 @@ class ThresholdSelector:
         unknown = selector.unknown_fields("a selector of metrics", known)
         notes += [
             omission(
-                f"selector.{name}", f"the unknown field {name!r} of a metric selector is ignored"
+                f"selector.{name}",
+                f"the unknown field {name!r} of a metric selector is ignored: correct or remove it",
             )
             for name in unknown
         ]

@@ -58,11 +58,17 @@ def warnings_of_case(case: Part) -> Iterator[Notice]:
         if missing := [str(name) for name in metrics if name not in _COLLECTED]:
             yield unmeasured(
                 "metrics",
-                f"these metrics of metricsCollectorConfig are not collected: {', '.join(missing)}",
+                "these metrics of metricsCollectorConfig are not collected: "
+                f"{', '.join(missing)}; remove them, or measure them with upstream's "
+                "scheduler_perf",
             )
     for name in CLIENT_LIMITS:
         if case.part(name) is not None:
-            yield omission(name, f"{name} is ignored: the scheduler's requests are not limited")
+            yield omission(
+                name,
+                f"{name} is ignored: the scheduler's requests are not limited, so you can remove "
+                "it",
+            )
 
 
 def warnings_of_operations(operations: Sequence[Operation]) -> Iterator[Notice]:
@@ -87,10 +93,14 @@ def warnings_of_operations(operations: Sequence[Operation]) -> Iterator[Notice]:
                 names.clear()
             case Barrier():
                 for unknown in (name for name in operation.namespaces if name not in namespaces):
-                    text = f"a barrier names the namespace {unknown}, in which no step creates pods"
+                    text = (
+                        f"a barrier names the namespace {unknown}, in which no step creates pods: "
+                        "correct the name"
+                    )
                     yield doubt(f"barrier-{unknown}", text)
             case StartProfile(file=file):
                 yield doubt(
                     "profiling",
-                    f"{file} gets the format of Python's pstats, and profiling slows the run down",
+                    f"{file} gets the format of Python's pstats, and profiling slows the run "
+                    "down: measure the speed in a run without it",
                 )

@@ -349,7 +349,7 @@ def _run_release(context: click.Context, path: Path, acceptance: Acceptance) -> 
         return BROKEN
     assert result is not None, "every other end has returned"
     if result.interrupted and limits.is_late():
-        warning = Notice("cut-off", "the time limit ended the check")
+        warning = Notice("cut-off", "the time limit ended the check: raise --max-time")
         result = attrs.evolve(result, out_of_time=True, untested=(warning, *result.untested))
     with interrupts():  # the verdict stands, so its reports are finished
         write_files(result, options)

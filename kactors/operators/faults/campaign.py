@@ -201,10 +201,18 @@ class FaultCampaign:
         lasting = f"{name} repeats an error even without faults, so its later work may be untested"
         warnings = []
         if error := lasting_error(trial.observed):
-            warnings.append(Notice("repeated-error", f"{workload_name}: {lasting}: {error}"))
+            warnings.append(
+                Notice(
+                    "repeated-error",
+                    f"{workload_name}: {lasting}: {error}; correct that error first",
+                )
+            )
         if (end := trial.ends[0]) and end.omissions.repeated:
             repeated = sorted(end.omissions.repeated)
-            text = f"{workload_name}: even without faults, {'; '.join(map(' '.join, repeated))}"
+            text = (
+                f"{workload_name}: even without faults, {'; '.join(map(' '.join, repeated))}; let "
+                "it write only when something has changed"
+            )
             objects = " ".join(title for title, *_ in repeated)
             warnings.append(Notice("needless-writes", text, objects=objects))
         for warning in warnings:

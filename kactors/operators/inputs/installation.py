@@ -148,7 +148,10 @@ class Installation:
             return obj
         known, reasons = pruned(obj, definition)
         if reasons:
-            text = f"these parts of {name_of(obj)} were left out, because its CRD refuses them"
+            text = (
+                f"these parts of {name_of(obj)} were left out, because its CRD refuses "
+                "them(correct the sample or the CRD)"
+            )
             self.left_out.append(
                 Notice("fields-dropped", f"{text}: {', '.join(reasons)}", names=name_of(obj))
             )
@@ -208,7 +211,10 @@ class Installation:
             names = list(dict.fromkeys(titles))
             more = f" and {len(names) - _NAMED_MAX} more" if names[_NAMED_MAX:] else ""
             listed = ", ".join(names[:_NAMED_MAX]) + more
-            text = f"these manifests were not applied, because {reason}: {listed}"
+            text = (
+                f"these manifests were not applied, because {reason}: {listed}; check that the "
+                "operator needs none of them"
+            )
             self.left_out.append(
                 Notice(
                     "objects-left-out", text, reason="not-applied", names=" ".join(sorted(names))

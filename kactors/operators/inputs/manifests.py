@@ -77,7 +77,10 @@ class Repository:
         files = self._unreadable
         if not files:
             return self._ignored
-        text = f"files without manifests were left out ({len(files)}): {files[0]}"
+        text = (
+            f"files without manifests were left out ({len(files)}): {files[0]}; check that the "
+            "operator needs none of them"
+        )
         return [Notice("files-not-read", text, kind="invalid"), *self._ignored]
 
     def objects_at(self, path: Path) -> tuple[Object, ...]:
@@ -109,7 +112,10 @@ class Repository:
             others = [entry for entry in others if entry.name not in _SAMPLES]
             entries = [entry for entry in entries if entry != main and entry not in others]
             if names := ", ".join(entry.name for entry in others):
-                text = f"of {names} in {folder}, only what {main} includes was read"
+                text = (
+                    f"of {names} in {folder}, only what {main} includes was read; give other "
+                    "files with their own --samples"
+                )
                 self._ignored.append(Notice("files-not-read", text, kind="overlay"))
         for entry in entries:
             has_suffix = entry.suffix in MANIFEST_SUFFIXES

@@ -121,12 +121,18 @@ class Needs:
         if foreign := [kind for kind in kinds if kind[1] not in {*built_in, GROUP}]:
             names = ", ".join(f"{kind}.{group}" for kind, group, _ in foreign)
             definitions = (_open_definition(*kind) for kind in foreign)
-            text = f"the operator needs {names}, so a CRD without a schema was added"
+            text = (
+                f"the operator needs {names}, so a CRD without a schema was added; give the real "
+                "one with --samples"
+            )
             warning = Notice("setup-changed", text, change="crd", names=names)
             yield warning, self.provisions.adding(*definitions)
         if any(group == GROUP for _, group, _ in kinds):
             provisions = attrs.evolve(self.provisions, cert_manager=True)
-            message = "the operator needs cert-manager, so its stand-in was started"
+            message = (
+                "the operator needs cert-manager, so its stand-in was started; give "
+                "--cert-manager to start it from the beginning"
+            )
             yield Notice("setup-changed", message, change="cert-manager"), provisions
 
     def _secrets(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
@@ -147,7 +153,10 @@ class Needs:
                 objects += _trusting(self.installation.objects, made["data"]["ca.crt"])
         if missing:
             titles = ", ".join(thing(*key) for key in missing)
-            text = f"a placeholder was created for {titles}"
+            text = (
+                f"a placeholder was created for {titles}; give the real manifests with --samples "
+                "if their content matters"
+            )
             warning = Notice("setup-changed", text, change="placeholder", names=titles)
             yield warning, self.provisions.adding(*objects)
 
@@ -168,12 +177,18 @@ class Needs:
         if new := sorted(set(filter(None, map(_required_labels, unplaced))) - set(known)):
             listed = "; ".join(", ".join(map("=".join, labels)) for labels in new)
             provisions = attrs.evolve(self.provisions, node_labels=(*known, *new))
-            message = f"nodes with these labels were added: {listed}"
+            message = (
+                f"nodes with these labels were added: {listed}; check that your cluster has such "
+                "nodes"
+            )
             yield Notice("setup-changed", message, change="node-labels", names=listed), provisions
         repelled = any(field(pod, "spec", "affinity", "podAntiAffinity") for pod in unplaced)
         if repelled and self.provisions.more_nodes < _NODES_MAX:
             more = self.provisions.more_nodes + _MORE_NODES
-            text = f"{_MORE_NODES} nodes were added for pods that do not share a node"
+            text = (
+                f"{_MORE_NODES} nodes were added for pods that do not share a node; check that "
+                "your cluster has enough"
+            )
             warning = Notice("setup-changed", text, change="nodes")
             yield warning, attrs.evolve(self.provisions, more_nodes=more)
 
@@ -199,7 +214,10 @@ class Needs:
                 moved = (
                     {**obj, "metadata": {**obj["metadata"], "namespace": new}} for obj in needed
                 )
-                text = f"the operator has ignored the sample in {old}, so it was moved to {new}"
+                text = (
+                    f"the operator has ignored the sample in {old}, so it was moved to {new}; put "
+                    "it there in its manifest"
+                )
                 warning = Notice("setup-changed", text, change="namespace", names=new)
                 yield warning, attrs.evolve(self.provisions.adding(*moved), namespace=new)
 
@@ -209,7 +227,7 @@ class Needs:
         if (call := _FAILED_WEBHOOK.search(texts)) and not self.provisions.skips_webhooks:
             text = (
                 f"the webhook {call[1]} cannot be called, so such webhooks are skipped; a finding "
-                "may have a spec that they would refuse"
+                "may have a spec that they would refuse, so check its spec against the webhook"
             )
             warning = Notice("setup-changed", text, change="webhooks")
             yield warning, attrs.evolve(self.provisions, skips_webhooks=True)
@@ -217,7 +235,10 @@ class Needs:
     def _permissions(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
         refusals = observed.refusals
         if self.failure and refusals and (binding := self.installation.administrator_binding()):
-            text = f"{refusals[0]}, so it was bound to the ClusterRole cluster-admin"
+            text = (
+                f"{refusals[0]}, so it was bound to the ClusterRole cluster-admin; add the "
+                "missing permission to its role"
+            )
             warning = Notice("setup-changed", text, change="cluster-admin")
             yield warning, self.provisions.adding(binding)
 

@@ -287,7 +287,11 @@ class _MarkedTest:
         if result.run.ended and not failed:
             return reports
         was_called = any(report.when == "call" for report in reports)
-        evidence = Evidence("test-called", "the setup of the test has failed", was_called)
+        evidence = Evidence(
+            "test-called",
+            "the setup of the test has failed: correct the error in its fixtures",
+            was_called,
+        )
         judgement = self._caller.judge(
             Coverage() if failed else result.coverage.requiring(evidence),
             result.causes.findings,

@@ -61,7 +61,10 @@ class Running:
         """Return the records of the run."""
         cluster = self.cluster
         if self.facts is not None or cluster is None:
-            text = "the test did not use the fixture `cluster` of kactors, so it had no faults"
+            text = (
+                "the test did not use the fixture `cluster` of kactors, so it had no faults: add "
+                "the argument `cluster` to it, or remove the marker"
+            )
             warning = Notice("fault-never-started", text, fault="storm")
             return self.facts or Facts(coverage=Coverage(untested={"cluster": warning}))
         steps, faults, clock = cluster.steps, cluster.faults, self.environment.clock

@@ -259,9 +259,13 @@ class Perturbation:
         total = sum(self.plans.values())
         untried = []
         if self.untried:
-            untried = [Notice("runs-left", f"only {self.runs} of {total} plans were run")]
+            text = f"only {self.runs} of {total} plans were run; raise --max-time or --runs"
+            untried = [Notice("runs-left", text)]
         elif self.has_leftovers and self.complete:
-            text = "a limit has left some of the experiments that follow from the plans"
+            text = (
+                "a limit has left some of the experiments that follow from the plans; raise "
+                "--max-time or --runs to run them"
+            )
             untried = [Notice("runs-left", text)]
         known = [group.notice_of(one) for group in self.found for one in group.known]
         known += [notice for group in self.found if group.is_accepted for notice in group.notices]

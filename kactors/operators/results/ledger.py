@@ -116,7 +116,13 @@ class Ledger:
 
     def lose(self, run: object, death: Death) -> None:
         """Record a run whose process has died."""
-        self.lost.append(Notice("runs-lost", f"{run}: its process {death.why}"))
+        self.lost.append(
+            Notice(
+                "runs-lost",
+                f"{run}: its process {death.why}; run the command again, with --resume to skip "
+                "finished runs",
+            )
+        )
 
     def note_calls(self, where: str, program: str, calls: Sequence[SimulatedCall]) -> None:
         """Record calls to simulated containers, and warn once for each image and port."""
@@ -127,8 +133,9 @@ class Ledger:
                 f"{call.image.rpartition('/')[2].partition(':')[0]}/{call.port}" for call in new
             }
             text = (
-                f"{where}: {program} calls {calls_text(new)}, but that container is simulated, "
-                "so the work that follows the answer is not tested"
+                f"{where}: {program} calls {calls_text(new)}, but that container is simulated, so "
+                "the work that follows the answer is not tested; give its image or a stub with "
+                "--images"
             )
             self.warn(Notice("call-not-answered", text, servers=" ".join(sorted(servers))))
         self.calls |= dict.fromkeys(calls)

@@ -225,12 +225,18 @@ def live_cluster(options: Options, folder: Path) -> Generator[LiveCluster]:
         KactorsError: the cluster does not start within a minute.
     """
     if options.oracles or options.seeds not in (None, 1) or options.storm not in (None, CONTROLLER):
-        text = "live=True ignores `seeds`, `oracles` and the faults of `storm`"
+        text = (
+            "live=True ignores `seeds`, `oracles` and the faults of `storm`: remove these "
+            "arguments, or live=True"
+        )
         warnings.warn(Notice("ignored-input", text, input="marker"), UntestedWarning, stacklevel=1)
     topology = options.cluster
     plain = Topology.of(topology.masters, topology.nodes, kubernetes=topology.kubernetes)
     if options.topology not in (None, plain):
-        text = "live=True ignores all of `topology` but the numbers of hosts and the release"
+        text = (
+            "live=True ignores all of `topology` but the numbers of hosts and the release: "
+            "remove the other settings, or live=True"
+        )
         warnings.warn(
             Notice("ignored-input", text, input="topology"), UntestedWarning, stacklevel=1
         )

@@ -40,14 +40,24 @@ __all__ = ["PATTERN", "SpecCampaign"]
 _QUIET_S: Final = (4, 30)
 _NAMED_MAX: Final = 8
 _NOT_JUDGED: Final = {
-    "not-tried": "no time was left to see whether these changes need workloads with faults",
-    "refused": "these changes were refused, and do not count as runs",
-    "no-effect": "these fields had no effect on any object",
-    "vanished": "these were gone after a change was taken back, which is a bug unless they only "
-    "serve the creation",
-    "amended": "the operator or a webhook has added to the spec, so it was not judged what stays "
-    "of these changes",
-    "not-confirmed": "no time was left to confirm what these changes suggest",
+    "not-tried": (
+        "no time was left to see whether these changes need workloads with faults(raise --max-time)"
+    ),
+    "refused": (
+        "these changes were refused, and do not count as runs(check that the refusals are intended)"
+    ),
+    "no-effect": (
+        "these fields had no effect on any object(check that the operator implements them)"
+    ),
+    "vanished": (
+        "these were gone after a change was taken back, which is a bug unless they only serve "
+        "the creation(check that)"
+    ),
+    "amended": (
+        "the operator or a webhook has added to the spec, so it was not judged what stays of "
+        "these changes(check them by hand)"
+    ),
+    "not-confirmed": ("no time was left to confirm what these changes suggest(raise --max-time)"),
     "waits": "these changes were not judged, as the operator {wait}",
 }
 
@@ -111,12 +121,16 @@ class SpecCampaign:
         )
         state = unfinished_state(subject.stored)
         if state and settles and not observed.has_pods:
-            message = f"{baseline.title} keeps {state}, so the operator may not be done"
+            message = (
+                f"{baseline.title} keeps {state}, so the operator may not be done: check whether "
+                "the sample needs something that is missing"
+            )
             self.ledger.warn(Notice("sample-not-ready", message, sample=baseline.title))
         elif state and settles:
             message = (
                 f"{baseline.title} still has {state} when its pods are ready, so the operator "
-                "probably waits for something that simulated containers do not do"
+                "probably waits for something that simulated containers do not do: give their "
+                "images or stubs with --images"
             )
             self.ledger.warn(Notice("sample-not-ready", message, sample=baseline.title))
         checks = SpecChecks(baseline, steps, asks=is_held_up(observed) or not settles)

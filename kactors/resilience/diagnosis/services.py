@@ -52,10 +52,16 @@ def untested_services(release: Release) -> Iterator[Notice]:
             reason = "no NetworkPolicy admits them" if port.is_blocked else guess
             by_reason.setdefault(reason, []).append(f"{name_of(port.service)}:{port.port['port']}")
     if names := [f"Ingress {name_of(obj)}" for obj in release.of_kind("Ingress")]:
-        text = f"Services were called directly, not through the Ingress: {listed(names)}"
+        text = (
+            f"Services were called directly, not through the Ingress: {listed(names)}; test its "
+            "routes in a real cluster"
+        )
         yield Notice("ingress-not-called", text)
     for reason, names in by_reason.items():
-        text = f"no calls were made to Service {listed(names)}: {reason}"
+        text = (
+            f"no calls were made to Service {listed(names)}: {reason}; if clients depend on it, "
+            "test those calls in a real cluster"
+        )
         yield Notice(
             "service-not-called", text, names=as_field(name.replace(":", "/") for name in names)
         )

@@ -230,6 +230,7 @@ class CustomResources:
             if titles := [title_of(p.owner) for p in products if p.kind in kinds]:
                 parts.append(text.format(listed(titles, len(titles))))
         parts += [text for scaler in self.scalers for text in scaler.warnings()]
+        parts.append("test what is missing in a real cluster")
         if objects:
             # A further resource of a known kind is a new cause only if it has a pod template.
             names = as_field(title_of(o) if _has_template(o) else o["kind"] for o in objects)

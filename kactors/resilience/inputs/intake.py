@@ -79,14 +79,16 @@ _SERVER_FIELDS: Final = (
 _BEFORE_OLDEST: Final = re.compile(r"(apps|extensions)/v1beta[12]")
 #: Kinds without which the rest of a chart can be tested, as their absence causes no finding.
 _DISPENSABLE: Final = ("Ingress", "IngressClass", "CronJob", "RoleBinding", "ClusterRoleBinding")
-_DROPPED: Final = "unknown fields were dropped"
+_DROPPED: Final = (
+    "unknown fields were dropped(correct their spelling and indentation, or remove them)"
+)
 _AS_DEPLOYMENTS: Final = (
     "these Argo Rollouts were checked as Deployments, so their steps, analyses and switches of "
-    "traffic were not simulated"
+    "traffic were not simulated(test those in a real cluster)"
 )
 _LEFT_OUT: Final = {
     "Node": "Nodes among the manifests were ignored (give them with --cluster)",
-    "APIService": "aggregated APIs were not called",
+    "APIService": ("aggregated APIs were not called(test them in a real cluster)"),
 }
 
 
@@ -155,7 +157,11 @@ def take_in(
             reader.add(obj)
         except InvalidScenario as problem:
             if is_chart and _skips(obj, "-install", "-upgrade"):
-                warning = Notice("invalid-hook", "a hook that is not run here would fail")
+                warning = Notice(
+                    "invalid-hook",
+                    "a hook that is not run here would fail(correct it before it runs in a real "
+                    "cluster)",
+                )
                 reader.note(warning, title_of(obj), str(problem))
             else:
                 invalid.append(Refusal(INSTALL, obj, str(problem), detail="invalid"))
@@ -215,7 +221,7 @@ class _Reader:
     def add(self, original: Object) -> None:
         name = title_of(original)
         if (obj := self._converted(original)) is None:
-            text = "objects in old API versions were left out"
+            text = "objects in old API versions were left out(convert them to a current version)"
             self.note(Notice("objects-left-out", text, reason="old-version"), name)
             return
         resource = _resource_of(obj)
@@ -229,7 +235,10 @@ class _Reader:
         if identity in self.given and (phases_of(obj) or phases_of(self.given[identity])):
             obj = _joined_hooks(self.given[identity], obj)
         elif identity in self.given:
-            text = "of several objects with the same name, the last one was used"
+            text = (
+                "of several objects with the same name, the last one was used(remove or rename "
+                "the others)"
+            )
             self.note(Notice("objects-left-out", text, reason="duplicate"), name)
             if obj["kind"] != "CustomResourceDefinition":
                 self._refuse(obj, "is in the chart more than once", helm=3, detail="duplicate")
@@ -298,7 +307,10 @@ class _Reader:
             )
 
     def _note_later_fields(self, obj: Object, name: str, resource: Resource) -> None:
-        warning = f"these fields worked, although Kubernetes 1.{self.minor} lacks them"
+        warning = (
+            f"these fields worked, although Kubernetes 1.{self.minor} lacks them(remove them, or "
+            "choose a later --kubernetes)"
+        )
         for plural, part in {resource.plural: obj, "pods": template_of(obj)}.items():
             if part and plural in FIELDS_SINCE:
                 for path, _ in later_fields(plural, part, self.minor):
@@ -343,7 +355,10 @@ class _Reader:
         elif MINOR not in minors:
             raise InvalidScenario(f"{text}: {remedy}")
         else:
-            text = f"these API versions worked, although 1.{self.minor} lacks them"
+            text = (
+                f"these API versions worked, although 1.{self.minor} lacks them(use older ones, "
+                "or choose a later --kubernetes)"
+            )
             self.note(Notice("field-of-later-release", text), version)
 
 

@@ -218,7 +218,10 @@ def read_lifecycle(
         except InvalidScenario as problem:
             text = f"the chart does not render for an upgrade: {reason_of(problem)}"
             if excuse := excuse_for(problem, source, upgrade):
-                message = f"upgrades use the objects of the installation: {excuse}, and {text}"
+                message = (
+                    f"upgrades use the objects of the installation: {excuse}, and {text}; test "
+                    "the upgrade in a real cluster"
+                )
                 warnings.append(Notice("upgrade-not-rendered", message, reason="lookup"))
             else:
                 chart = {"kind": "Chart", "metadata": {"name": path.resolve().name}}

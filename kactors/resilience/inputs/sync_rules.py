@@ -70,14 +70,23 @@ def sync_warnings(obj: Object, deployer: Deployer) -> Iterator[Notice]:
         return
     if is_synced(obj):
         if phases_of(obj) == ["never"] and not str(annotations.get(HOOK)).startswith("test"):
-            text = "these objects were left out, as a successful sync does not apply them"
+            text = (
+                "these objects were left out, as a successful sync does not apply them(test them "
+                "in a real cluster)"
+            )
             yield Notice("objects-left-out", text, reason="not-synced")
         return
     if phases_of(obj) == ["never"]:
-        text = "these objects were left out, as Helm skips hooks with an unknown phase"
+        text = (
+            "these objects were left out, as Helm skips hooks with an unknown phase(correct "
+            "their annotation helm.sh/hook)"
+        )
         yield Notice("objects-left-out", text, reason="unknown-phase")
     if HOOK in annotations and applier_of(obj) is Deployer.FLUX:
-        text = "Flux applies these hooks of Helm as ordinary objects, since they are in no chart"
+        text = (
+            "Flux applies these hooks of Helm as ordinary objects, since they are in no "
+            "chart(move them into a chart if they must run as hooks)"
+        )
         yield Notice("ignored-input", text, input="helm-hooks")
     # Many charts annotate their hooks for both tools, and their CRDs for server-side apply.
     options = str(annotations.get(SYNC_OPTIONS))

@@ -84,7 +84,10 @@ class Deployed:
         spec = self.manifest.fields()
         if not any("plugin" in one.data for one in spec.maps("sources") or [spec.map("source")]):
             return []
-        text = f"the plugin of {self.manifest} was not run"
+        text = (
+            f"the plugin of {self.manifest} was not run: render the application yourself, and "
+            "check its output"
+        )
         return [Notice("part-not-built", text, kind="plugin", name=self.manifest.name)]
 
 

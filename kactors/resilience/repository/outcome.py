@@ -116,7 +116,12 @@ class Outcome:
         unchecked = [entry.name for entry in self.rows if entry.status is Status.NOT_CHECKED]
         undecided = [name for name, one in reports.items() if one.verdict == "inconclusive"]
         evidence = (
-            Evidence("application-found", f"{self.root} has no application", bool(self.entries)),
+            Evidence(
+                "application-found",
+                f"{self.root} has no application: give a folder with charts, kustomizations or "
+                "manifests",
+                bool(self.entries),
+            ),
             Evidence("applications-checked", f"not checked: {listed(unchecked)}", not unchecked),
             Evidence("applications-judged", f"no verdict for {listed(undecided)}", not undecided),
         )

@@ -149,7 +149,10 @@ class Survey:
             self._name_lost_data(pairs, olds)
         else:
             for name in sorted(self._baselines.keys() - {one.name for one in every}):
-                text = f"{name} of the baseline is no longer deployed, or has another name"
+                text = (
+                    f"{name} of the baseline is no longer deployed, or has another name; if that "
+                    "is intended, write the baseline again"
+                )
                 self._warnings.append(Notice("application-removed", text, application=name))
 
     @property
@@ -245,7 +248,10 @@ class Survey:
                     self._entries[new] = attrs.evolve(entry, status=Status.UNCHANGED, reason=reason)
 
     def _enter_removal(self, old: Application, note: str = "") -> None:
-        reason = "it is no longer deployed, and no event tests what depends on it"
+        reason = (
+            "it is no longer deployed, and no event tests what depends on it(check that nothing "
+            "does)"
+        )
         if note:
             reason += f". {note}"
         warning = Notice("application-removed", f"{old.name}: {reason}", application=old.name)
@@ -405,7 +411,10 @@ class Survey:
             return attrs.evolve(entry, reason=reason, finding=finding)
         if not self.options["previous"]:
             return entry
-        reason += ". It has changed, and no event tests its effect on other applications"
+        reason += (
+            ". It has changed, and no event tests its effect on other applications: review that "
+            "yourself"
+        )
         warning = Notice("change-not-tested", reason, application=new.name)
         return attrs.evolve(entry, reason=reason, warning=warning)
 
@@ -426,7 +435,11 @@ class Survey:
         for key, setting in settings_of(self.options):
             if (key, setting) not in self._used:
                 option = f"--{key.replace('_', '-')} {setting}"
-                yield Notice("ignored-input", f"{option} names no workload", input=option)
+                yield Notice(
+                    "ignored-input",
+                    f"{option} names no workload: correct the name, or remove the option",
+                    input=option,
+                )
         rules = [r for r in self._acceptance.rules if ("accept", r.value) not in self._used]
         findings = [entry.finding for entry in entries if entry.finding]
         warnings = [*self._warnings, *(entry.warning for entry in entries if entry.warning)]

@@ -186,10 +186,16 @@ class Installation:
     def warnings(self) -> Iterator[Notice]:
         """Yield a sentence for each part of the release that is installed without its effect."""
         if hooks := [h.spec["name"] for h in all_webhooks(self.release) if not self._is_called(h)]:
-            text = f"webhooks that no pod of the release serves were left out: {listed(hooks)}"
+            text = (
+                f"webhooks that no pod of the release serves were left out: {listed(hooks)}; add "
+                "their servers to the release to have them called"
+            )
             yield Notice("objects-left-out", text, reason="webhook", names=as_field(hooks))
         if idle := [job.label for job, is_started in self._cron_jobs.items() if not is_started]:
-            text = f"these CronJobs were not started: {listed(idle)}"
+            text = (
+                f"these CronJobs were not started: {listed(idle)}; to test one, add a Job with "
+                "its template"
+            )
             yield Notice("cron-job-not-started", text, names=as_field(idle))
 
     def with_release(self, release: Release) -> "Installation":

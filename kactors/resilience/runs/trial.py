@@ -100,7 +100,8 @@ class Trial:
         return [
             Notice(
                 "deployer-failed",
-                f"{deployer} has failed, perhaps only in the simulation: {HelmFailed([failure])}",
+                f"{deployer} has failed, perhaps only in the simulation: {HelmFailed([failure])}; "
+                "check whether that happens in a real cluster",
                 object=title_of(failure.obj),
                 reason=failure.reason,
             )
@@ -180,7 +181,10 @@ def run_trial(
         trial.is_complete = False
         results = boots.use(scenario, seed, work, progress)
         if isinstance(results, Death):
-            text = f"events are missing, because the process of the installation {results.why}"
+            text = (
+                f"events are missing, because the process of the installation {results.why}; run "
+                "the check again"
+            )
             trial.lost.append(Notice("runs-lost", text))
             return
         for name, value in results.items():
@@ -201,7 +205,7 @@ def run_trial(
 def cut_off(activity: str, line: str) -> Notice:
     """Return the warning about work that Ctrl-C or the time limit has ended at a user's line."""
     place = f" (in {line})" if line else ""
-    return Notice("cut-off", f"{activity} was cut off{place}")
+    return Notice("cut-off", f"{activity} was cut off{place}; allow more time to let it finish")
 
 
 @contextmanager
@@ -278,7 +282,7 @@ def _run_events(
         event = events[number]
         if isinstance(result, Death):
             text = f"the run of {event.description} is missing, because its process"
-            trial.lost.append(Notice("runs-lost", f"{text} {result.why}"))
+            trial.lost.append(Notice("runs-lost", f"{text} {result.why}; run the check again"))
         else:
             trial.runs.append((event, result.impacts))
             trial.warnings += result.warnings
@@ -294,14 +298,20 @@ def _changes(environment: RunEnvironment, upgrade: Upgrade, trial: Trial) -> Ite
         # Its StorageClass may be made up, and then nobody knows whether it waits for a pod.
         is_pending = (failure.reason, failure.obj["kind"]) == ("not-ready", "PersistentVolumeClaim")
         verb = "may" if is_pending else "does"
-        text = f"the old release {verb} not install: {HelmFailed([failure])}"
+        text = (
+            f"the old release {verb} not install: {HelmFailed([failure])}; give a version that "
+            "installs with --from"
+        )
         trial.warnings.append(
             Notice("upgrade-not-tested", text, reason="old-install", name=title_of(failure.obj))
         )
     for old, new in upgrade.pairs:
         pods, fewest = pods_of.get(new.label, ()), upgrade.old.cluster.fewest_pods(old)
         if len(pods) < fewest or not all(is_true(pod, "Ready") for pod in pods):
-            text = f"the upgrade of {new.label} was not measured: its old version did not come up"
+            text = (
+                f"the upgrade of {new.label} was not measured: its old version did not come up; "
+                "check the old release on its own to see why"
+            )
             trial.warnings.append(
                 Notice("upgrade-not-tested", text, reason="old-down", name=new.label)
             )
@@ -415,7 +425,9 @@ def _observe(
         environment.admin.helm_failures.clear()
         spare_nodes(environment, event.hosts)
         if event.prelude and not _has_upgraded(environment, installation, event):
-            text = "the rollback was not tested, as the upgrade has failed"
+            text = (
+                "the rollback was not tested, as the upgrade has failed: correct the upgrade first"
+            )
             warning = Notice("upgrade-not-tested", text, reason="rollback")
             results.append(_Observed({}, (warning,)))
         else:

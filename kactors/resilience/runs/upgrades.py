@@ -161,7 +161,10 @@ class Upgrade:
         """Yield a sentence for each workload and port of the old release that the new one lacks."""
         paired = dict(self.pairs)
         if gone := [w.label for w in self.old.release.workloads if w not in paired]:
-            text = f"the upgrade removes {listed(gone)}, for which no outage was measured"
+            text = (
+                f"the upgrade removes {listed(gone)}, for which no outage was measured; check "
+                "that no client still needs what is removed"
+            )
             yield Notice("removed-by-upgrade", text, names=as_field(gone))
         new = self.new.release
         kept = {port.address for port in new.all_ports}
@@ -175,7 +178,8 @@ class Upgrade:
             if not port.is_broken and port.address not in kept:
                 text = (
                     f"the new release lacks {port.host}:{port.called_port} ({port.protocol}), so "
-                    "the upgrade was not tested with calls to it, and cuts off its clients"
+                    "the upgrade was not tested with calls to it, and cuts off its clients; keep "
+                    "the port until they have moved"
                 )
                 address = f"{port.host} {port.called_port} {port.protocol}"
                 yield Notice("removed-by-upgrade", text, names=address)

@@ -172,7 +172,10 @@ async def remove_labelled(api: Api, kinds: Iterable[Kind], selector: str) -> int
         if not left:
             return len(removed) + await _remove_namespaces(api, selector)
         await sleep(0.2)
-    raise BenchError(f"objects with the label {selector} remain after {_PASSES} attempts")
+    raise BenchError(
+        f"objects with the label {selector} remain after {_PASSES} attempts: look for finalizers "
+        "that hold them"
+    )
 
 
 async def _remove(api: Api, kind: Kind, obj: Object) -> None:

@@ -139,7 +139,9 @@ def open_source(file: Path) -> Iterator[Source]:
                 raise TraceError(several)
             source.readall()  # the checksum comes after the padding
     except _DAMAGED as problem:
-        raise TraceError(f"{file}: the compressed file is damaged or cut off") from problem
+        raise TraceError(
+            f"{file}: the compressed file is damaged or cut off: download or compress it again"
+        ) from problem
     except OSError as problem:
         raise TraceError(f"{file}: {problem.strerror or problem}") from problem
 

@@ -96,7 +96,10 @@ class _Histories(Converter, ABC):
                 left[event] -= 1
                 yield event
             else:
-                text = "an event that is recorded more than once counts as one"
+                text = (
+                    "an event that is recorded more than once counts as one; check that the "
+                    "files are meant to overlap"
+                )
                 self.notes.add(Notice("records-merged", text))
                 self.notes.rows.left_out["repeated"] += 1
 

@@ -24,7 +24,7 @@ PODS_MAX: Final = 1_000_000
 _LIFTED: Final = omission(
     "pod-limit",
     f"the nodes' limit of {KUBELET_PODS} pods is Kubernetes' default, and does not apply to batch "
-    "jobs",
+    "jobs; set another with pods= in --node-size if you need one",
 )
 
 
@@ -98,7 +98,10 @@ class Machine:
         requests = tuple(pair for pair in job.requests if pair[0] != "memory")
         arrival = job.arrival._replace(pod=with_requests(job.arrival.pod, requests))
         job = job._replace(arrival=arrival, requests=requests)
-        text = "the memory of a job is ignored, because that of the nodes is not given"
+        text = (
+            "the memory of a job is ignored, because that of the nodes is not given: add memory= "
+            "to --node-size, or to the list of nodes"
+        )
         return job.noted(omission("job-memory", text))
 
     def _divided(self, job: Submission) -> Submission:

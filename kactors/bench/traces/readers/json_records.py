@@ -85,7 +85,11 @@ def _of_philly_job(job: dict[str, Any], notes: Notes) -> Iterator[Row]:
     if min(lengths, default=0) < 0 or len(lengths) + still_runs < len(times):
         notes.skip("invalid-times", "an attempt without valid times was ignored", rows=0)
     if len(attempts) > 1:
-        notes.assume("one-attempt", "the attempts of a job count as one run")
+        notes.assume(
+            "one-attempt",
+            "the attempts of a job count as one run, so expect fewer starts than in the recorded "
+            "cluster",
+        )
     name = _text(job["jobid"])
     for number, gpus in enumerate(servers):
         yield {

@@ -61,15 +61,30 @@ def replayed_pod(pod: Object, notes: Notes, line: int = 0) -> Object:
         "scheduling gates": given.get("schedulingGates"),
     }
     for part in filter(ignored.get, ignored):
-        notes.add(omission(part, f"the {part} of a pod are ignored"), line)
+        notes.add(
+            omission(
+                part,
+                f"the {part} of a pod are ignored, so expect it to fit on more nodes than in your "
+                "cluster",
+            ),
+            line,
+        )
     if given.get("schedulingGroup"):
-        text = "a pod is scheduled without its group, whose size is unknown"
+        text = (
+            "a pod is scheduled without its group, whose size is unknown: record its PodGroup too"
+        )
         notes.assume("no-group", text, line)
     if given.get("priorityClassName") and "priority" not in given:
-        text = "a pod has a PriorityClass whose value is unknown, and counts as priority 0"
+        text = (
+            "a pod has a PriorityClass whose value is unknown, and counts as priority 0: give it "
+            "spec.priority"
+        )
         notes.assume("priority-class", text, line)
     if given.get("schedulerName", "default-scheduler") != "default-scheduler":
-        text = "a pod of another scheduler is scheduled like all others"
+        text = (
+            "a pod of another scheduler is scheduled like all others; remove it from the trace "
+            "if it should not count"
+        )
         notes.assume("one-scheduler", text, line)
     result = {
         "apiVersion": "v1",

@@ -94,7 +94,9 @@ class _Pod:
     def submission(self, end_ns: int | None) -> Submission:
         if end_ns is None:
             note = assumption(
-                "no-end", "a pod has not ended in the recording, and runs until the end"
+                "no-end",
+                "a pod has not ended in the recording, and runs until the end; record for longer "
+                "to include its end",
             )
             return Submission(self.arrival, self.origin).noted(note)
         if self.scheduled_ns is None:

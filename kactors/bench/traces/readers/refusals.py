@@ -120,7 +120,10 @@ def notes_on_ignored(
     if only_identity := [name for name in names if name in {*layout.identity} - meant]:
         text += f"; used only to recognize repeated jobs: {', '.join(only_identity)}"
     if ignored:
-        yield omission(topic, f"these columns are ignored: {text}")
+        yield omission(
+            topic,
+            f"these columns are ignored: {text}; if one matters, give its meaning with --column",
+        )
     fields = layout.columns.keys()
     if layout.family or layout.nodes or "arrival" not in fields or fields & {"scheduled", "wait"}:
         return

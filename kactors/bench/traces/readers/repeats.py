@@ -17,7 +17,11 @@ from kactors.evidence.notice import Notice
 
 #: The formats that number their jobs in the order of submission.
 _NUMBERED: Final = (("sacct",), ("swf",))
-_MERGED: Final = Notice("records-merged", "a job that is recorded more than once counts as one job")
+_MERGED: Final = Notice(
+    "records-merged",
+    "a job that is recorded more than once counts as one job; check that the exports are meant "
+    "to overlap",
+)
 _KEPT: Final = assumption(
     "repeated-row",
     "a row repeats the name and the arrival of another, and counts too: if they are one job, name "

@@ -56,7 +56,8 @@ _SHORTENED_TEAM: Final = doubt(
     "alike count as one: run sacct with --parsable2, or widen the column, as in Account%40",
 )
 _INVALID_WAIT: Final = omission(
-    "invalid-wait", "a recorded wait is negative or no time, and counts as unknown"
+    "invalid-wait",
+    "a recorded wait is negative or not a time, and counts as unknown; check the column's values",
 )
 _DECIMALS: Final = "a separator before three digits counts as a decimal one, and not as thousands"
 _PLAIN_CELL: Final = re.compile(r"[\w:-]*", re.ASCII)
@@ -134,7 +135,10 @@ class Rows:
                 "--column cpu=COLUMN or --column gpu=COLUMN"
             )
         if self._has_pods and "arrival" not in self._units:
-            text = "there is no column 'arrival', so all pods arrive at once"
+            text = (
+                "there is no column 'arrival', so all pods arrive at once: if another column has "
+                "the times, add --column arrival=COLUMN"
+            )
             self._notes.assume("no-arrival", text)
         is_own = not self._layout.family
         if is_own and "workers" in self._units and not all(self._per.values()):
@@ -376,7 +380,10 @@ class Rows:
             self._skip("ends-too-early", "a job that ends before it begins was ignored")
             return
         if "node" in row:
-            text = "the node of a pod is ignored: the scheduler chooses it"
+            text = (
+                "the node of a pod is ignored: the scheduler chooses it; use a node selector for "
+                "a pod that must stay there"
+            )
             self._row_notes.append(omission("node-of-pod", text))
         name, workers = row.get("name") or f"pod-{self._line}", self._count("workers")
         if self._totals and not workers:

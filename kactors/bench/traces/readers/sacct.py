@@ -73,7 +73,10 @@ class SacctConverter(Converter):
                 f"this output of sacct lacks {' and '.join(lacking)}: run `{_COMMAND}`"
             )
         if not names & {*_TRES, *_GRES}:
-            text = "without the column AllocTRES, the GPUs of jobs are not known"
+            text = (
+                "without the column AllocTRES, the GPUs of jobs are not known: add it to the "
+                "--format of sacct"
+            )
             self.notes.add(doubt("unknown-gpus", text))
 
     def rows(self, row: Row, line: int) -> Iterable[Row]:
@@ -112,7 +115,10 @@ class SacctConverter(Converter):
         for name in cut:
             if not any(all(map(whole.get, group.split())) for group in _SUBSTITUTES[name]):
                 raise ValueError(f"column {name}: {row[name]!r} is cut off: run `{_COMMAND}`")
-            text = f"a shortened value in column {name} is ignored, and other columns are used"
+            text = (
+                f"a shortened value in column {name} is ignored, and other columns are used: run "
+                "sacct with --parsable2"
+            )
             self.notes.assume(f"shortened-{name}", text, line)
         return whole
 

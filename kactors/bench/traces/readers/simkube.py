@@ -132,7 +132,10 @@ class SimKubeTrace:
         if tracked.get("trackLifecycle") or kind == "CronJob":
             self._with_lifetimes.setdefault(owner, ({}, []))[0][now_ns] = pod
         elif kind == "Job":
-            text = "a Job without trackLifecycle runs until it is deleted"
+            text = (
+                "a Job without trackLifecycle runs until it is deleted: record the trace with "
+                "that setting"
+            )
             self._notes.assume("no-lifecycle", text)
         workload = self._workloads.setdefault(owner, _Workload(pod))
         if workload.pod != pod and workload.arrivals:

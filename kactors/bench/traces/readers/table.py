@@ -132,7 +132,10 @@ class Table:
                         return self._first_row(below, len(named[0]), delimiter), delimiter, named
                 self._header = [normal_name(cell) for cell in row]
                 if is_numbered(self._header):
-                    note = "a line numbers the columns, so it is taken for a header"
+                    note = (
+                        "a line numbers the columns, so it is taken for a header; check that it "
+                        "is not a job"
+                    )
                     self._notes.assume("numbered-header", note, index + 1)
                 self._spellings = dict(zip(match[0], map(str.strip, row), strict=True))
                 return index, delimiter, match
@@ -167,7 +170,10 @@ class Table:
             return None
         _, delimiter, match = min(candidates, key=itemgetter(0))
         if any(map(_has_delimiter, _split(text, delimiter))):
-            note = f"there is no header, and cells are split at {_DELIMITERS[delimiter]}"
+            note = (
+                f"there is no header, and cells are split at {_DELIMITERS[delimiter]}; add a "
+                "header if that is wrong"
+            )
             self._notes.assume("delimiter", note)
         return index, delimiter, match
 
@@ -271,7 +277,10 @@ class Table:
         if len(row) < len(self.names):
             raise ValueError(_OPEN_QUOTATION)
         if any(text.count(self._delimiter) >= len(self.names) - 1 for text in record[1:]):
-            text = "a cell in quotation marks includes further lines, which look like rows"
+            text = (
+                "a cell in quotation marks includes further lines, which look like rows: check "
+                "for a missing quotation mark"
+            )
             self._notes.assume("continued-line", text, self.line)
 
     def __iter__(self) -> Iterator[Row]:
@@ -292,7 +301,10 @@ class Table:
                 continue
             notes.rows.read += 1
             if self._is_swf and self._delimiter.isspace() and any(texts[len(names) :]):
-                text = f"the fields after the first {len(names)} are ignored"
+                text = (
+                    f"the fields after the first {len(names)} are ignored; name them in the "
+                    "header, or quote values that contain the separator"
+                )
                 notes.add(omission("extra-fields", text), self.line)
                 del texts[len(names) :]
             named = dict(zip(names, texts, strict=False))
@@ -307,7 +319,10 @@ class Table:
                 )
             else:
                 if any(names[len(texts) :]):
-                    note = "a row is shorter than the header; its last cells count as empty"
+                    note = (
+                        "a row is shorter than the header; its last cells count as empty, so "
+                        "check that the file is complete"
+                    )
                     notes.assume("short-row", note, self.line)
                 if totals.is_labelled(named):
                     note = "a row is named like totals, but is not the sum of those above it"

@@ -331,8 +331,8 @@ class Comparison:
                     outcome.name,
                     unmeasured(
                         name,
-                        f"the {COMPARED[name][0]} is not compared, because nothing has "
-                        "one in the baseline or in this run",
+                        f"the {COMPARED[name][0]} is not compared, because nothing has one in the "
+                        "baseline or in this run; compare runs in which jobs start and finish",
                     ),
                 )
 
@@ -462,6 +462,9 @@ def read_baseline(file: Path, comparison: Comparison, warn: Callable[[Notice], N
         )
         warn(doubt("baseline-differs", text))
     if unknown := [name for name in now if name not in before]:
-        text = f"{file} does not record these, so they may differ: {', '.join(unknown)}"
+        text = (
+            f"{file} does not record these, so they may differ: {', '.join(unknown)}; record the "
+            "baseline again to have them checked"
+        )
         warn(doubt("baseline-lacks-setup", text))
     return baseline

@@ -55,13 +55,15 @@ _START_SECONDS: Final = 120.0
 _YEARS_MAX: Final = 200
 _CLOCK_MAX_NS: Final = _YEARS_MAX * 365 * 86_400 * SECOND
 _CLOCK_STOPPED: Final = doubt(
-    "clock-stopped", f"the scheduler's clock has stopped after {_YEARS_MAX} years of the trace"
+    "clock-stopped",
+    f"the scheduler's clock has stopped after {_YEARS_MAX} years of the trace: shorten the replay "
+    "with --until",
 )
 _LATE_RETRY: Final = doubt(
     "late-retry",
     "a pod waited for five minutes on the scheduler's own clock, which skips idle time, while no "
-    "running pod ended; kube-scheduler then moves it to the back of its queue and policies do not, "
-    "so the waits may differ for that reason alone",
+    "running pod ended; kube-scheduler then moves it to the back of its queue and policies do "
+    "not, so the waits may differ for that reason alone; allow for that when you compare them",
 )
 _NOT_MEASURED: Final = unmeasured(
     "own-usage",
@@ -115,7 +117,10 @@ class ExternalReplay:
         self._origin_ns = 0
         self._start_up_seconds = 0.0
         if trace.has_gangs and not self._adapter.group_version:
-            text = "gangs are scheduled pod by pod: --scheduler-manifests has no CRD for PodGroups"
+            text = (
+                "gangs are scheduled pod by pod: --scheduler-manifests has no CRD for PodGroups; "
+                "add it there if the scheduler supports gangs"
+            )
             self.meter.notes.append(omission("gangs", text))
 
     def run(self) -> None:

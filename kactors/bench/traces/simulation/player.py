@@ -285,7 +285,8 @@ class Player:
         if self._trace.is_batch and self._sharing_gangs:
             text = (
                 f"jobs with several workers on one node: {self._sharing_gangs:,}; if each worker "
-                "stands for a node, the replay needs fewer nodes than the real cluster did"
+                "stands for a node, the replay needs fewer nodes than the real cluster did: give "
+                "the workers their full requests"
             )
             self._meter.notes.append(doubt("workers-share-node", text))
         self._pods = {}

@@ -134,22 +134,34 @@ def parts_without_effect(policy: Policy, trace: Trace, totals: Overview) -> Iter
     config = policy.settings.config or SchedulerConfig()
     used = frameworks.get(Profile().scheduler_name) or next(iter(frameworks.values()))
     if len(frameworks) > 1:
-        text = f"only the profile {used.name} is used, unless a pod names another one"
+        text = (
+            f"only the profile {used.name} is used, unless a pod names another one; to compare "
+            "profiles, give each its own file and --policy"
+        )
         yield omission("other-profiles", text)
     args = next(dict(it.plugin_args) for it in config.profiles if it.scheduler_name == used.name)
     scoring = used.plugins.names["score"]
     for name in dict.fromkeys((*args, *(plugin.name for plugin in policy.settings.plugins))):
         if used.plugins.get(name) is None:
-            text = f"{name} has no effect, because it is not enabled at any extension point"
+            text = (
+                f"{name} has no effect, because it is not enabled at any extension point: enable "
+                "it under plugins in the profile"
+            )
             yield omission(f"plugin-{name}", text)
     for name, path in _SCORED.items():
         if used.plugins.get(name) is None or not field(args, name, path[0]):
             continue
         if name not in scoring:
-            text = f"{name} is disabled at score, so its argument {path[0]} has no effect"
+            text = (
+                f"{name} is disabled at score, so its argument {path[0]} has no effect: enable it "
+                "there, or remove the argument"
+            )
             yield omission(f"score-of-{name}", text)
         elif name == _FIT and policy.packs:
-            text = f"{BIN_PACKING} replaces the scoringStrategy of the configuration"
+            text = (
+                f"{BIN_PACKING} replaces the scoringStrategy of the configuration; leave it out "
+                "to use that strategy"
+            )
             yield omission("scoring-strategy", text)
         else:
             for given in (resource["name"] for resource in field(args, name, *path) or ()):
@@ -157,7 +169,10 @@ def parts_without_effect(policy: Policy, trace: Trace, totals: Overview) -> Iter
                 # Other resources are scored only for the pods that request them.
                 is_wanted = totals.requests.get(resource) or resource in {"cpu", "memory"}
                 if not (is_wanted and totals.capacity[resource]):
-                    text = f"{name} scores {given}, which no node has or no pod requests"
+                    text = (
+                        f"{name} scores {given}, which no node has or no pod requests: correct "
+                        "the name of the resource"
+                    )
                     yield omission(f"{name}/{given}", text)
     for plugin in policy.settings.plugins if trace.shares_gpus else ():
         with suppress(OSError, TypeError):  # its source may not be available
@@ -201,7 +216,7 @@ def _read_policy(text: str, base: Settings, ties: str | None) -> Policy:
         name = parts = text
     settings, packs, notes = base, False, []
     if _TIES.keys() <= {*parts.split("+")}:
-        note = "it has two rules for ties, of which the last one counts"
+        note = "it has two rules for ties, of which the last one counts: remove the other"
         notes.append(omission("tie-rule", note))
     for part in [parts] if Path(parts).is_file() else parts.split("+"):
         if part in {DEFAULT, BIN_PACKING}:
@@ -210,7 +225,10 @@ def _read_policy(text: str, base: Settings, ties: str | None) -> Policy:
             ties = _TIES[part]
         elif Path(part).is_file() and not part.endswith(".py"):
             if settings.config is not None:
-                note = f"{part} replaces the configuration before it; they are not merged"
+                note = (
+                    f"{part} replaces the configuration before it; they are not merged, so put "
+                    "all settings into one file"
+                )
                 notes.append(omission("earlier-configuration", note))
             config = read_scheduler_config(Path(part))
             settings = attrs.evolve(settings, config=config, notes=ignored_settings(Path(part)))

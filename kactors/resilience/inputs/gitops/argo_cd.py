@@ -62,7 +62,10 @@ def render_application(space: Workspace, application: Manifest) -> Rendering:
     options = spec.map("syncPolicy").texts("syncOptions")
     inherited = [option for option in options if option in _OF_OBJECTS]
     if ignored := [o for o in options if o not in inherited and not _HARMLESS_OPTION.match(o)]:
-        message = f"sync options of {application} were ignored: {listed(ignored, 20)}"
+        message = (
+            f"sync options of {application} were ignored: {listed(ignored, 20)}; check their "
+            "effect in a real cluster"
+        )
         space.warnings.append(
             Notice("ignored-input", message, input=as_field(ignored), of=application)
         )
@@ -127,13 +130,16 @@ def _expanded(space: Workspace, application: Manifest, text: str) -> str:
         if (name := match[1].strip("{}")) in known:
             return known[name]
         if name.startswith(("ARGOCD_APP_", "KUBE_")):
-            text = f"the variable {name} of Argo CD got a placeholder"
+            text = (
+                f"the variable {name} of Argo CD got a placeholder; if its value matters, write "
+                "that into the Application"
+            )
             space.warnings.append(
                 Notice("variable-not-resolved", text, reason="no-value", names=name)
             )
             return placeholder(name)
         # Its name may be a part of a password.
-        text = f"Argo CD drops an unknown $VARIABLE in {application}: $$ is a $"
+        text = f"Argo CD drops an unknown $VARIABLE in {application}: write $$ for a literal $"
         space.warnings.append(
             Notice("variable-not-resolved", text, reason="unset", names=application)
         )
@@ -157,7 +163,10 @@ def _render_chart(
     for name in helm.texts("valueFiles"):
         local = re.sub(r"^secrets[\w+-]*://(.*\?)?", "", name)  # of helm-secrets
         if "://" in local:
-            message = f"a remote values file of {application} was not read"
+            message = (
+                f"a remote values file of {application} was not read: copy it into the repository "
+                "to have its values checked"
+            )
             space.warnings.append(
                 Notice("values-not-read", message, object=application, source="remote")
             )
@@ -228,7 +237,7 @@ def _directory(space: Workspace, fields: Fields, folder: Path) -> Iterator[Manif
         return is_included(fields, file.relative_to(folder))
 
     if programs := sorted(filter(is_chosen, folder.glob("**/" * recurse + "*.jsonnet"))):
-        text = f"Jsonnet was not evaluated: {listed(programs)}"
+        text = f"Jsonnet was not evaluated: {listed(programs)}; render it to YAML, and check that"
         space.warnings.append(
             Notice("package-not-read", text, names=as_field(file.name for file in programs))
         )

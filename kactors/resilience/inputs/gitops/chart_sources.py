@@ -141,7 +141,10 @@ def prepared(space: Workspace, chart: Path) -> Path:
     schemas = [n for n in files if n.name == "values.schema.json" and _REFERENCE.search(files[n])]
     if not schemas or not space.charts:
         return chart
-    text = "with --charts, values were not validated against remote schemas"
+    text = (
+        "with --charts, values were not validated against remote schemas; leave out --charts to "
+        "validate them"
+    )
     space.warnings.append(Notice("values-not-validated", text))
     copy = space.new_folder() / chart.resolve().name
     _write(((name, data) for name, data in files.items() if name not in schemas), copy)
@@ -171,7 +174,7 @@ def _with_dependencies(space: Workspace, chart: Path, dependents: tuple[Path, ..
     if wanted.keys() <= present:
         return chart
     if chart in dependents:
-        raise InvalidScenario(f"the chart {chart} depends on itself")
+        raise InvalidScenario(f"the chart {chart} depends on itself: remove that dependency")
     locks = {entry.text("name"): entry for entry in declared("Chart.lock", "requirements.lock")}
     copy = space.new_folder() / chart.resolve().name
     _write(_files(chart), copy)
@@ -181,14 +184,17 @@ def _with_dependencies(space: Workspace, chart: Path, dependents: tuple[Path, ..
         if url.startswith("file://"):
             part = shortened(chart / url.removeprefix("file://"))
             if not is_chart(part):
-                raise InvalidScenario(f"{chart} depends on {part}, which is not a chart")
+                raise InvalidScenario(
+                    f"{chart} depends on {part}, which is not a chart: correct the dependency in "
+                    "its Chart.yaml"
+                )
         else:
             part = remote_chart(space, url, name, version, Origin(chart / "Chart.yaml"))
             ranges = [entry.text("version") for entry in entries if entry.text("name") == name]
             if others := [r for r in ranges if r and not _allows(r, version)]:
                 text = (
                     f"version {version} of the chart {name} was used in place of {others[0]}, as "
-                    f"the lock file of {chart} or another alias has it"
+                    f"the lock file of {chart} or another alias has it; make these versions agree"
                 )
                 space.warnings.append(Notice("source-replaced", text, source=name))
         target = copy / "charts" / f"dependency-{number}"
@@ -252,10 +258,16 @@ def git_path(
                 f"{origin.file} needs {path or '.'} of {address}, which is not this repository: "
                 f"clone it to DIR/{name}, and give --charts DIR"
             )
-        text = f"this checkout was used for {address}, which is not its remote"
+        text = (
+            f"this checkout was used for {address}, which is not its remote; if that is another "
+            "repository, clone it and give it with --charts"
+        )
         space.warnings.append(Notice("source-replaced", text, source=address))
     if revision not in {"", "HEAD", "main", "master"}:
-        text = f"the working tree was used in place of the revision {revision}"
+        text = (
+            f"the working tree was used in place of the revision {revision}; check out that "
+            "revision if it differs"
+        )
         space.warnings.append(Notice("source-replaced", text, source=f"revision of {address}"))
     return root, inside(root, root / path)
 
@@ -277,5 +289,7 @@ def values_files(
     elif not file.is_file():
         values = [*map(Path, sorted(glob(str(file), recursive=True)))]  # noqa: PTH207 - it is absolute
     if not values and not may_be_missing:
-        raise InvalidScenario(f"{fields.owner}: there is no values file {file}")
+        raise InvalidScenario(
+            f"{fields.owner}: there is no values file {file}: add it, or correct the path"
+        )
     return values

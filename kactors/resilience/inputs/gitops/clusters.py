@@ -263,7 +263,10 @@ def as_deployed(flux: Flux, path: Path, files: Collection[Path]) -> list[Manifes
             space.warnings.append(Notice("overlay-not-applied", text, object=path))
         elif clusters:
             entries = listed(cluster.entry for cluster in clusters)
-            text = f"{path} was read on its own, as no cluster deploys all of it (see {entries})"
+            text = (
+                f"{path} was read on its own, as no cluster deploys all of it (see {entries}); "
+                "give a cluster's folder to check it as it is deployed"
+            )
             space.warnings.append(Notice("cluster-not-found", text))
         return None
     flux.cluster, part = owners[0]
@@ -283,7 +286,10 @@ def as_deployed(flux: Flux, path: Path, files: Collection[Path]) -> list[Manifes
         return _objects_of(flux, part, kustomize.included_by(*paths))
     except InvalidScenario as problem:
         owner, reason = part.kustomization or part.folder, " ".join(str(problem).split())
-        text = f"{owner} of {flux.cluster.entry} was ignored: it does not build: {reason}"
+        text = (
+            f"{owner} of {flux.cluster.entry} was ignored: it does not build: {reason}; correct "
+            "that to have it applied"
+        )
         space.warnings.append(Notice("overlay-not-applied", text, object=owner))
         return None
 

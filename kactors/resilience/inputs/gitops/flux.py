@@ -106,7 +106,10 @@ class Flux:
             return None
         best, parts = matches[0], ("data", "stringData", "spec")
         if any(m.obj.get(part) != best.obj.get(part) for m in matches for part in parts):
-            text = f"of several versions of {best}, that in {best.origin.file} was used"
+            text = (
+                f"of several versions of {best}, that in {best.origin.file} was used; give a "
+                "cluster's folder to choose another"
+            )
             self.space.warnings.append(Notice("ambiguous-source", text, object=best))
         return best
 
@@ -168,7 +171,10 @@ class Flux:
         for reference in user.fields().maps("dependsOn") if self.cluster else ():
             self._check_source(reference, user, user.obj["kind"])
         if self.cluster and (last := self.cluster.end_of_cycle(user)):
-            text = f"{user} depends on itself, through {last}"
+            text = (
+                f"{user} depends on itself, through {last}: remove one of these entries of "
+                "dependsOn"
+            )
             self.space.warnings.append(Notice("dependency-cycle", text, object=user))
 
     def _check_source(
@@ -180,7 +186,10 @@ class Flux:
         self.space.referrers += [user] if self.cluster else []
         if not is_generated and not self._find(reference, user, kind):
             self._refuse_slip(reference, user, kind)
-            text = f"{user} refers to {self._absence(reference, user, kind)}"
+            text = (
+                f"{user} refers to {self._absence(reference, user, kind)}; add it, or correct the "
+                "reference"
+            )
             self.space.warnings.append(
                 Notice("source-not-found", text, object=user, source=f"{kind} {name}")
             )
@@ -198,7 +207,10 @@ class Flux:
                 if root.is_relative_to(top) and (folder := root / path.lstrip("/")).exists():
                     if root == top:
                         break
-                    text = f"{shortened(root)} was taken for the artifact {reference.text('name')}"
+                    text = (
+                        f"{shortened(root)} was taken for the artifact {reference.text('name')}; "
+                        "check that the artifact is built from this folder"
+                    )
                     self.space.warnings.append(
                         Notice("source-replaced", text, source=reference.text("name"))
                     )
@@ -269,7 +281,10 @@ class Flux:
         if not is_kustomization(folder):
             others = folder_contents(folder, is_package=is_kustomization).others
             if files := listed(file for file in others if file.suffix != ".json"):
-                message = f"Flux may fail on files that are no manifests: {files}"
+                message = (
+                    f"Flux may fail on files that are no manifests: {files}; move them, or list "
+                    "them in .sourceignore"
+                )
                 self.space.warnings.append(Notice("files-not-read", message, kind="flux"))
         manifests = kustomize.build(self.space, folder, overrides, scope).manifests
         policies = {FLUX_FORCE: "enabled"} if spec.get("force", bool) else {}
@@ -349,8 +364,9 @@ class Flux:
         rendering = space.render(chart, values, options)
         if metadata and any(f"+{metadata}" in str(m.obj) for m in rendering.manifests):
             text = (
-                f"Flux appends a digest, a commit or a generation to the chart version of "
-                f"{release}, and the chart uses it: +{metadata} stood in for that"
+                "Flux appends a digest, a commit or a generation to the chart version of "
+                f"{release}, and the chart uses it: +{metadata} stood in for that; check that the "
+                "chart works with the real suffix"
             )
             space.warnings.append(Notice("source-replaced", text, source=f"version of {release}"))
         for renderer in spec.maps("postRenderers"):
@@ -398,12 +414,17 @@ class Flux:
         else:
             root, chart = self._in_source(reference, user, name)
             if not is_chart(chart):
-                raise InvalidScenario(f"{spec.owner}: there is no chart at {chart}")
+                raise InvalidScenario(
+                    f"{spec.owner}: there is no chart at {chart}: correct the path"
+                )
             if template.text("reconcileStrategy") == "Revision":
                 metadata.append(_REVISION)
         files = [inside(root, root / file) for file in template.texts("valuesFiles")]
         if files and chart / "values.yaml" not in files:
-            text = f"values.yaml was used, though valuesFiles of {release} omits it"
+            text = (
+                f"values.yaml was used, though valuesFiles of {release} omits it; list it there, "
+                "or check that its values do not matter"
+            )
             self.space.warnings.append(
                 Notice("ignored-input", text, input="valuesFiles", of=release)
             )
@@ -441,7 +462,10 @@ class Flux:
                 )
             if data is not None and (text is None or is_encrypted(text)):
                 state = "missing" if text is None else "encrypted"
-                message = f"{release} takes values from {subject}, which is {state}"
+                message = (
+                    f"{release} takes values from {subject}, which is {state}; the check lacks "
+                    "them, so give those that matter with --set"
+                )
                 source = f"{reference.text('name')}/{key}"
                 self.space.warnings.append(
                     Notice("values-not-read", message, object=release, source=source)

@@ -219,7 +219,10 @@ class _Copy:
         for name in filter(None, settings.texts(key)):
             path, warning = folder / name, None
             if _REMOTE.match(name) and (self.space.charts or not is_needed):
-                message = f"with --charts, a remote resource was left out: {plain_url(name)}"
+                message = (
+                    f"with --charts, a remote resource was left out: {plain_url(name)}; copy it "
+                    "into the repository, or leave out --charts"
+                )
                 warning = Notice("part-not-built", message, kind="remote", name=plain_url(name))
                 self._lacking_remotes.add(shortened(folder))
             elif "\n" not in name and index_of(path):
@@ -231,7 +234,10 @@ class _Copy:
                 for plugin in parse_values(text, settings.owner):
                     self._add_files(folder, plugin)
                     if field(plugin, "apiVersion") != "builtin":
-                        message = f"a plugin of kustomize was not run: {field(plugin, 'kind')}"
+                        message = (
+                            f"a plugin of kustomize was not run: {field(plugin, 'kind')}; build "
+                            "the kustomization yourself, and check its output"
+                        )
                         warning = Notice(
                             "part-not-built", message, kind="plugin", name=field(plugin, "kind")
                         )
@@ -258,7 +264,10 @@ class _Copy:
         self._write(stub, header | {"metadata": {"name": name, "namespace": namespace}})
         settings.data["resources"] = [*settings.texts("resources"), stub.name]
         self._write(index_of(folder) or folder / "kustomization.yaml", settings.data)
-        text = f"a patch in {shortened(folder)} was left out, as its {kind} {name} may be remote"
+        text = (
+            f"a patch in {shortened(folder)} was left out, as its {kind} {name} may be remote; "
+            "copy that object into the repository, or leave out --charts"
+        )
         self.space.warnings.append(
             Notice("part-not-built", text, kind="patch", name=f"{kind} {name}")
         )

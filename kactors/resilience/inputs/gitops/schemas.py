@@ -131,7 +131,10 @@ def _validated(space: Workspace, manifest: Manifest, definition: Manifest | None
     title, given = f"{manifest} in {manifest.origin.file}", manifest.obj
     structure, crd = _structure_of(given, definition)
     if structure is None:
-        text = f"{title} was not validated, as {crd} has no version {given['apiVersion']}"
+        text = (
+            f"{title} was not validated, as {crd} has no version {given['apiVersion']}; check its "
+            "apiVersion"
+        )
         space.warnings.append(Notice("crd-not-satisfied", text, object=manifest, names="version"))
         return manifest
     body = {key: value for key, value in given.items() if key not in {"sops", "status"}}

@@ -84,7 +84,8 @@ def read_application(
     elif rendering.charts:
         text = (
             "several charts were installed as one release, so fixes are patches, and the charts "
-            f"were not rendered for upgrades: {listed(o.release for o, _ in rendering.charts)}"
+            f"were not rendered for upgrades: {listed(o.release for o, _ in rendering.charts)}; "
+            "choose one with --release to check it alone"
         )
         space.warnings.append(Notice("charts-combined", text))
     referrers = source_of(space.referrers)
@@ -248,7 +249,10 @@ class _Selection:
             self.space.warnings += () if source.objects else source.ignored
             self._refuse(self._command(m.origin.file, m.name) for m in self._expanded(below))
         if len(source.objects) == len(own) == len(parents) == 1 and own[0] == parents[0].obj:
-            text = f"of {path}, only {parents[0]} was checked"
+            text = (
+                f"of {path}, only {parents[0]} was checked; give the other objects in a run of "
+                "their own"
+            )
             self.space.warnings.append(
                 Notice("objects-left-out", text, reason="below", names=parents[0])
             )
@@ -286,7 +290,10 @@ class _Selection:
                 or (m.obj["kind"] == "HelmRelease" and str(m) not in reached)
             ]
             if others and not is_chosen:
-                text = f"objects beside {parents[0]} were left out: {listed(others)}"
+                text = (
+                    f"objects beside {parents[0]} were left out: {listed(others)}; check them in "
+                    "a run of their own"
+                )
                 if unread := as_field(m.name for m in others if is_application(m.obj)):
                     warning = Notice("application-not-rendered", text, names=unread)
                 else:
@@ -303,7 +310,10 @@ class _Selection:
             warning = Notice("application-not-rendered", text, names=as_field(skipped))
             self.space.warnings.append(warning)
         if encrypted := [manifest for manifest in manifests if is_encrypted(manifest.obj)]:
-            message = f"values that SOPS has encrypted got placeholders: {listed(encrypted)}"
+            message = (
+                f"values that SOPS has encrypted got placeholders: {listed(encrypted)}; if they "
+                "affect the pods, check a decrypted copy"
+            )
             self.space.warnings.append(Notice("values-encrypted", message))
         self.flux.built[:0], parts = manifests, []
         for release in releases:

@@ -26,9 +26,16 @@ _VARIABLE: Final = re.compile(
 _NO_VARIABLE: Final = re.compile(r"\$\{(?![A-Za-z_]\w*[}:=/#%^,])")
 _WARNINGS: Final = {
     "malformed": "Flux refuses or changes a ${ that begins no variable (write $${)",
-    "no-value": "variables of unknown value got placeholders",
-    "unset": "Flux replaces unset variables by nothing",
-    "function": "string functions of variables were ignored",
+    "no-value": (
+        "variables of unknown value got placeholders (define those that matter in "
+        "postBuild.substitute)"
+    ),
+    "unset": (
+        "Flux replaces unset variables by nothing (define them, or write $${ to keep the text)"
+    ),
+    "function": (
+        "string functions of variables were ignored (check that the plain values will do)"
+    ),
 }
 _SWITCH: Final = "kustomize.toolkit.fluxcd.io/substitute"
 _NUMERIC_KEY: Final = re.compile(

@@ -128,7 +128,10 @@ class Workspace:
     def warn_unread(self, fields: Fields, harmless: str) -> None:
         """Warn of the fields that were not read, unless their names match a pattern."""
         if paths := [p for p in fields.unread() if not re.search(rf"(^|\.)({harmless})$", p)]:
-            text = f"fields of {fields.owner} were ignored: {listed(paths, 20)}"
+            text = (
+                f"fields of {fields.owner} were ignored: {listed(paths, 20)}; check their effect "
+                "in a real cluster"
+            )
             self.warnings.append(
                 Notice("ignored-input", text, input=as_field(paths), of=fields.title)
             )
@@ -187,7 +190,10 @@ class Workspace:
         if isinstance(values, Path):
             if not is_encrypted(text := values_in(values)):
                 return values
-            message = f"values that SOPS has encrypted got placeholders: {values}"
+            message = (
+                f"values that SOPS has encrypted got placeholders: {values}; if they affect the "
+                "pods, check a decrypted copy"
+            )
             self.warnings.append(Notice("values-encrypted", message))
             values = parse_map(text, values)
         file = self.new_folder() / "values.yaml"
@@ -199,7 +205,10 @@ class Workspace:
         if "[" in key:  # a values file would replace the whole list
             settings.append(key + "=" + re.sub(r"[\\,{]", r"\\\g<0>", text))
             if re.fullmatch(r"(?i)-?\d+|true|false|null", text):
-                message = f"the value {key} was not forced to be a string"
+                message = (
+                    f"the value {key} was not forced to be a string; if its type matters, quote "
+                    "it in a values file"
+                )
                 self.warnings.append(Notice("ignored-input", message, input="forceString", of=key))
         else:
             leaf: Any = text
