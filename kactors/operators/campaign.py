@@ -292,7 +292,7 @@ class _Campaign:
                 fault_took_effect(observed=had_effect),
                 Evidence(
                     "run-judged",
-                    "none of the runs with faults was judged: see the warnings for the reasons",
+                    "none of the runs with faults was judged (the warnings say why)",
                     was_judged,
                 ),
             )

@@ -140,7 +140,8 @@ def test_perturb_counts_the_plans_that_its_budget_left_out(monkeypatch):
 
     result = json.loads(done.stdout)
     assert (done.exit_code, result["runs"], result["complete"]) == (0, 1, False)
-    assert result["warnings"] == [f"only 1 of {result['plans']} plans were run"]
+    warning = f"only 1 of {result['plans']} plans were run; raise --max-time or --runs"
+    assert result["warnings"] == [warning]
 
 
 @pytest.mark.slow

@@ -82,7 +82,7 @@ def test_work_for_a_resource_that_is_gone_is_a_warning_if_it_needs_no_fault() ->
 
     assert result["warnings"][-1] == (
         "db-recreate: even without faults, Secret db was created after the last finalizer "
-        "of its owner had been removed"
+        "of its owner had been removed; let it write only when that is needed"
     )
 
 
@@ -155,7 +155,9 @@ def test_no_run_begins_after_the_budget() -> None:
 
     assert (done.exit_code, result["complete"], result["workloads"]) == (3, False, ["db-create"])
     assert result["untried"] == result["plans"] > result["runs"] == 0
-    assert result["skipped"] == ["no time was left for these workloads: db-recreate"]
+    assert result["skipped"] == [
+        "no time was left for these workloads: db-recreate; raise --max-time"
+    ]
     assert "all ended in the same state" not in done.stdout
 
 
@@ -166,7 +168,7 @@ def test_a_limit_names_the_runs_with_two_replicas_that_it_has_prevented() -> Non
 
     assert (result["complete"], result["inconclusive"]) == (False, "no run finished")
     assert result["skipped"] == [
-        "no time was left for these workloads: db-create with two replicas"
+        "no time was left for these workloads: db-create with two replicas; raise --max-time"
     ]
 
 
@@ -191,7 +193,8 @@ def test_a_refused_manifest_and_an_unknown_workload_are_left_out_and_named(deplo
 
     assert result["workloads"] == ["db-create"]
     assert "db-create: RoleBinding b was not applied: " in "".join(result["warnings"])
-    assert "--workload typo matches no workload" in result["warnings"]
+    warning = "--workload typo matches no workload: correct it, or leave it out to test all"
+    assert warning in result["warnings"]
 
 
 @pytest.mark.slow
@@ -283,7 +286,7 @@ def test_missing_permissions_are_named_and_granted(deploy: Path) -> None:
     assert result["workloads"] == ["db-create"]
     assert (
         "db-create: manager was refused: operator cannot list databases, so it was bound to the "
-        "ClusterRole cluster-admin"
+        "ClusterRole cluster-admin; add the missing permission to its role"
     ) in result["warnings"]
 
 

@@ -16,6 +16,11 @@ from tests.operators.test_spec_changes import perturbed
 
 pytestmark = pytest.mark.usefixtures("widgets")
 
+ADDED_NODES = "nodes with these labels were added: disk=ssd; check that your cluster has such nodes"
+ADDED_SECRET = (
+    "a placeholder was created for Secret my-tls; give the real manifests with --samples if their "
+    "content matters"
+)
 MOUNTING = {"name": "db", "image": "db:1", "volumeMounts": [{"name": "tls", "mountPath": "/tls"}]}
 
 
@@ -44,10 +49,8 @@ def test_a_pending_pod_shows_which_nodes_and_secrets_are_missing():
 
     found = remedies(Installation("./manager", ["widgets.yaml"]), "did not settle", unready=(pod,))
 
-    assert found["nodes with these labels were added: disk=ssd"].node_labels == (
-        (("disk", "ssd"),),
-    )
-    (secret,) = found["a placeholder was created for Secret my-tls"].added
+    assert found[ADDED_NODES].node_labels == ((("disk", "ssd"),),)
+    (secret,) = found[ADDED_SECRET].added
     assert (secret["kind"], secret["metadata"]["name"]) == ("Secret", "my-tls")
     assert is_stand_in(secret)
     assert is_stand_in({"metadata": {"labels": {"kactors.dev/placeholder": "true"}}})
@@ -75,10 +78,7 @@ def test_the_nodes_and_the_secret_that_a_sample_asks_for_are_supplied():
     _, result = perturbed("pod", "--budget=0.001s")
 
     assert result["workloads"] == ["w-create"]
-    assert result["warnings"][-2:] == [
-        "w-create: nodes with these labels were added: disk=ssd",
-        "w-create: a placeholder was created for Secret my-tls",
-    ]
+    assert result["warnings"][-2:] == [f"w-create: {ADDED_NODES}", f"w-create: {ADDED_SECRET}"]
 
 
 @pytest.mark.slow

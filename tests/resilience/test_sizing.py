@@ -169,7 +169,8 @@ def test_a_daemon_set_that_suits_no_node_of_a_dump_is_a_warning():
     check = Check(events=("rollout",), fixes=False, dump=dump_of({ZONE: "a"}, {ZONE: "b"}))
     judgement = check.run([*web.objects, agent.workload]).judgement
     assert judgement.verdict == "held"
-    assert "agent was not tested, because it has no pods" in judgement.warnings
+    advice = "give it a replica, or a node that it may run on"
+    assert f"agent was not tested, because it has no pods: {advice}" in judgement.warnings
 
 
 def test_a_class_that_only_the_old_annotation_names_is_created():

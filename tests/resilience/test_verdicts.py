@@ -353,7 +353,13 @@ def test_a_job_that_does_not_succeed_is_a_warning():
 @pytest.mark.reports("charts-combined")
 def test_two_helm_releases_are_checked_as_one_with_a_warning(read):
     write({"app/all.yaml": [helm_release("blog"), helm_release("shop")]})
-    assert read("app").source.ignored[-1].endswith("not rendered for upgrades: blog and shop")
+    assert (
+        read("app")
+        .source.ignored[-1]
+        .endswith(
+            "not rendered for upgrades: blog and shop; choose one with --release to check it alone"
+        )
+    )
 
 
 @pytest.mark.reports("cron-job-not-started", "ingress-not-called")

@@ -211,7 +211,7 @@ class FaultCampaign:
             repeated = sorted(end.omissions.repeated)
             text = (
                 f"{workload_name}: even without faults, {'; '.join(map(' '.join, repeated))}; let "
-                "it write only when something has changed"
+                "it write only when that is needed"
             )
             objects = " ".join(title for title, *_ in repeated)
             warnings.append(Notice("needless-writes", text, objects=objects))

@@ -137,10 +137,10 @@ class Result:
         has_ended = trial.is_complete or bool(trial.lost)
         return (
             Evidence("workloads-came-up", f"{listed(trial.down)} did not come up", not trial.down),
-            Evidence("events-ran", "not all events were run: let the check finish", has_ended),
+            Evidence("events-ran", "not all events were run (let the check finish)", has_ended),
             Evidence(
                 "workload-checked",
-                "no event applied to any workload: select other events with --event",
+                "no event applied to any workload (select other events with --event)",
                 has_impacts,
             ),
             Evidence("applications-read", _UNREAD, codes.isdisjoint(UNREAD), can_be_waived=True),

@@ -270,7 +270,8 @@ def test_columns_that_only_describe_a_job_are_ignored_with_a_note(tmp_path):
     _, notes = read(tmp_path, f"arrival,duration,gpu,{others}\n0,9,1,,,,,,\n")
 
     ignored, hint = notes.splitlines()
-    assert ignored.endswith(f"these columns are ignored: {others.replace(',', ', ')}")
+    advice = "if one matters, give its meaning with --column"
+    assert ignored.endswith(f"these columns are ignored: {others.replace(',', ', ')}; {advice}")
     assert hint.endswith("recorded waits, --column scheduled=start_time shows them")
 
 

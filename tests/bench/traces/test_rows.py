@@ -140,7 +140,9 @@ def test_a_quoted_cell_may_have_several_lines_but_rows_in_it_are_a_warning(tmp_p
     pods, notes = read(tmp_path, text)
 
     assert [pod[0] for pod in pods] == ["a\n# more", "b\n2,1,c"]
-    assert "further lines, which look like rows (line 4)" in notes
+    assert (
+        "further lines, which look like rows: check for a missing quotation mark (line 4)" in notes
+    )
 
 
 @pytest.mark.parametrize("name", ["sum", "Total", '"#7"'])

@@ -109,7 +109,8 @@ def test_what_is_ignored_is_reported(tmp_path):
     assert "above the header was ignored (line 1)" in notes
     assert "these columns are ignored: owner" in notes
     assert (
-        "shorter than the header; its last cells count as empty (2 times, first in line 3)" in notes
+        "shorter than the header; its last cells count as empty, so check that the file is "
+        "complete (2 times, first in line 3)" in notes
     )
     assert "a comment was ignored (line 5)" in notes
 
@@ -206,7 +207,7 @@ def test_rows_are_sorted_across_runs_and_keep_their_order_at_equal_times(tmp_pat
 def test_a_listed_node_that_replaces_another_gets_a_warning(tmp_path):
     _, notes = read(tmp_path, PLAIN, "node,cpu,memory,gpu\nn,8,8Gi,1\nm,8,8Gi,1\n")
 
-    assert notes.endswith("given twice, the last counts: n")
+    assert notes.endswith("only the last entry counts; give each node its own name: n")
 
 
 def test_a_trace_can_be_cut_and_sped_up(tmp_path):
