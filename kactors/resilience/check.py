@@ -192,7 +192,7 @@ class Check:
         """
         refused = tuple(refusal.subject for refusal in problem.refusals)
         warning = (
-            "the chart does not install, so no event was run, and no finding is accepted: correct "
+            "the chart does not install, so no event was run, and nothing is accepted: correct "
             "the objects that the API server refuses"
         )
         intake = Intake(

@@ -101,10 +101,10 @@ def test_changes_that_are_refused_or_have_no_effect_test_nothing(perturbed):
     assert (result["runs"], result["plans"]) == (1, 1)
     assert result["inconclusive"] == "no change of the spec has had an effect"
     assert refused.endswith(
-        "were refused, and do not count as runs (check that the refusals are intended): zone-set"
+        "were refused, and do not count as runs: zone-set; check that the refusals are intended"
     )
     assert ineffective.endswith(
-        "had no effect on any object (check that the operator implements them): spec.period"
+        "had no effect on any object: spec.period; check that the operator implements them"
     )
 
 

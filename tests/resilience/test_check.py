@@ -277,7 +277,8 @@ def test_the_warning_about_a_missing_rollout_names_the_strategy():
     web.as_kind("StatefulSet")
     web.spec["updateStrategy"] = {"type": "OnDelete"}
     warnings = check(web.objects, events=("rollout",)).judgement.warnings
-    assert any(text.endswith("its updateStrategy is OnDelete") for text in warnings)
+    ending = "its updateStrategy is OnDelete; change that to have its rollout tested"
+    assert any(text.endswith(ending) for text in warnings)
 
 
 def installation_of(objects, **settings):

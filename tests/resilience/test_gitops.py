@@ -65,7 +65,9 @@ def test_parameters_win_over_inline_values_and_those_over_files(read):
     assert values_of(reading) == {"a": 1, "b": 2, "c": "web,x", "d.e": "1", "replicas": 2}
     assert named(reading, "ConfigMap", "echo")["data"]["release"] == "shop/front"
     assert reading.options.deployer is Deployer.ARGO_CD
-    assert warnings_of(reading).endswith("were ignored: spec.sources[].helm.values")
+    assert warnings_of(reading).endswith(
+        "were ignored: spec.sources[].helm.values; check their effect in a real cluster"
+    )
 
 
 @pytest.mark.parametrize(
@@ -594,7 +596,9 @@ def test_an_expression_that_is_no_variable_is_a_warning(text, is_noted):
 def test_a_file_that_flux_cannot_decode_is_a_warning(read):
     write({"ks.yaml": flux_kustomization("web", "web"), "web/all.yaml": Web().objects})
     write({"web/values.yaml": {"a": 1}, "web/data.json": "{}"})
-    assert warnings_of(read("ks.yaml")).endswith("no manifests: web/values.yaml")
+    assert warnings_of(read("ks.yaml")).endswith(
+        "no manifests: web/values.yaml; move them, or list them in .sourceignore"
+    )
 
 
 @pytest.mark.slow

@@ -107,7 +107,7 @@ def test_annotations_choose_argo_cd_for_manifests_and_are_a_warning_in_a_chart()
     assert deployer_of(objects, Deployer.HELM, is_chart=True) is Deployer.HELM
     assert "Flux ignores Argo CD's annotations" in intake_of(objects, Deployer.FLUX).warnings[0]
     intake = intake_of(objects, Deployer.ARGO_CD)
-    expected = "a successful sync does not apply them (test them in a real cluster): Secret a"
+    expected = "a successful sync does not apply them: Secret a; test them in a real cluster"
     assert expected in intake.warnings[0]
     assert intake.given == intake_of(objects, Deployer.HELM).given
 

@@ -149,12 +149,10 @@ class Installation:
         known, reasons = pruned(obj, definition)
         if reasons:
             text = (
-                f"these parts of {name_of(obj)} were left out, because its CRD refuses "
-                "them(correct the sample or the CRD)"
+                f"these parts of {name_of(obj)} were left out, because its CRD refuses them: "
+                f"{', '.join(reasons)}; correct the sample or the CRD"
             )
-            self.left_out.append(
-                Notice("fields-dropped", f"{text}: {', '.join(reasons)}", names=name_of(obj))
-            )
+            self.left_out.append(Notice("fields-dropped", text, names=name_of(obj)))
             self.notes.append(self.left_out[-1])
         return known
 

@@ -41,24 +41,31 @@ _QUIET_S: Final = (4, 30)
 _NAMED_MAX: Final = 8
 _NOT_JUDGED: Final = {
     "not-tried": (
-        "no time was left to see whether these changes need workloads with faults(raise --max-time)"
+        "no time was left to see whether these changes need workloads with faults: {names}; "
+        "raise --max-time"
     ),
     "refused": (
-        "these changes were refused, and do not count as runs(check that the refusals are intended)"
+        "these changes were refused, and do not count as runs: {names}; check that the refusals "
+        "are intended"
     ),
     "no-effect": (
-        "these fields had no effect on any object(check that the operator implements them)"
+        "these fields had no effect on any object: {names}; check that the operator implements them"
     ),
     "vanished": (
         "these were gone after a change was taken back, which is a bug unless they only serve "
-        "the creation(check that)"
+        "the creation: {names}; check whether they should come back"
     ),
     "amended": (
         "the operator or a webhook has added to the spec, so it was not judged what stays of "
-        "these changes(check them by hand)"
+        "these changes: {names}; check by hand that they can be undone"
     ),
-    "not-confirmed": ("no time was left to confirm what these changes suggest(raise --max-time)"),
-    "waits": "these changes were not judged, as the operator {wait}",
+    "not-confirmed": (
+        "no time was left to confirm what these changes suggest: {names}; raise --max-time"
+    ),
+    "waits": (
+        "these changes were not judged, as the operator {wait}: {names}; give the images that it "
+        "waits for with --images"
+    ),
 }
 
 
@@ -330,8 +337,8 @@ class SpecCampaign:
             }
             for reason, names in names_by_reason.items():
                 if names:
-                    why = _NOT_JUDGED[reason].format(wait=wait)
-                    text = f"{name}: {why}: {listed(names, _NAMED_MAX)}"
+                    why = _NOT_JUDGED[reason].format(wait=wait, names=listed(names, _NAMED_MAX))
+                    text = f"{name}: {why}"
                     yield Notice("change-not-judged", text, sample=name, reason=reason)
 
 

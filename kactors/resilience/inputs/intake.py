@@ -80,15 +80,15 @@ _BEFORE_OLDEST: Final = re.compile(r"(apps|extensions)/v1beta[12]")
 #: Kinds without which the rest of a chart can be tested, as their absence causes no finding.
 _DISPENSABLE: Final = ("Ingress", "IngressClass", "CronJob", "RoleBinding", "ClusterRoleBinding")
 _DROPPED: Final = (
-    "unknown fields were dropped(correct their spelling and indentation, or remove them)"
+    "unknown fields were dropped: {names}; correct their spelling and indentation, or remove them"
 )
 _AS_DEPLOYMENTS: Final = (
     "these Argo Rollouts were checked as Deployments, so their steps, analyses and switches of "
-    "traffic were not simulated(test those in a real cluster)"
+    "traffic were not simulated: {names}; test those in a real cluster"
 )
 _LEFT_OUT: Final = {
-    "Node": "Nodes among the manifests were ignored (give them with --cluster)",
-    "APIService": ("aggregated APIs were not called(test them in a real cluster)"),
+    "Node": ("Nodes among the manifests were ignored (give them with --cluster): {names}"),
+    "APIService": ("aggregated APIs were not called: {names}; test them in a real cluster"),
 }
 
 
@@ -159,8 +159,7 @@ def take_in(
             if is_chart and _skips(obj, "-install", "-upgrade"):
                 warning = Notice(
                     "invalid-hook",
-                    "a hook that is not run here would fail(correct it before it runs in a real "
-                    "cluster)",
+                    "a hook that is not run here would fail: {names}; correct it before you deploy",
                 )
                 reader.note(warning, title_of(obj), str(problem))
             else:
@@ -179,7 +178,12 @@ def take_in(
     missing = missing_objects(kept, custom)
     release = Release((*missing, *kept), left_out=unused, table=table)
     notes = (
-        Notice(note.code, f"{note}: {listed(names.values())}", **note.fields, names=as_field(names))
+        Notice(
+            note.code,
+            note.replace("{names}", listed(names.values())),
+            **note.fields,
+            names=as_field(names),
+        )
         for note, names in reader.notes.items()
     )
     _check_pods(release)
@@ -221,7 +225,10 @@ class _Reader:
     def add(self, original: Object) -> None:
         name = title_of(original)
         if (obj := self._converted(original)) is None:
-            text = "objects in old API versions were left out(convert them to a current version)"
+            text = (
+                "objects in old API versions were left out: {names}; convert them to a current "
+                "version"
+            )
             self.note(Notice("objects-left-out", text, reason="old-version"), name)
             return
         resource = _resource_of(obj)
@@ -236,8 +243,8 @@ class _Reader:
             obj = _joined_hooks(self.given[identity], obj)
         elif identity in self.given:
             text = (
-                "of several objects with the same name, the last one was used(remove or rename "
-                "the others)"
+                "of several objects with the same name, the last one was used: {names}; remove "
+                "or rename the others"
             )
             self.note(Notice("objects-left-out", text, reason="duplicate"), name)
             if obj["kind"] != "CustomResourceDefinition":
@@ -279,6 +286,7 @@ class _Reader:
         self.note(Notice("rollout-as-deployment", _AS_DEPLOYMENTS), name_of(rollout))
 
     def note(self, warning: Notice, name: str, text: str = "") -> None:
+        """Add a name to a warning, whose text has ``{names}`` in the place of their list."""
         self.notes.setdefault(warning, {})[name] = text or name
 
     def _refuse(self, obj: Object, text: str, *, helm: int, detail: str) -> None:
@@ -308,8 +316,8 @@ class _Reader:
 
     def _note_later_fields(self, obj: Object, name: str, resource: Resource) -> None:
         warning = (
-            f"these fields worked, although Kubernetes 1.{self.minor} lacks them(remove them, or "
-            "choose a later --kubernetes)"
+            f"these fields worked, although Kubernetes 1.{self.minor} lacks them: {{names}}; "
+            f"remove them, or choose a later --kubernetes"
         )
         for plural, part in {resource.plural: obj, "pods": template_of(obj)}.items():
             if part and plural in FIELDS_SINCE:
@@ -356,8 +364,8 @@ class _Reader:
             raise InvalidScenario(f"{text}: {remedy}")
         else:
             text = (
-                f"these API versions worked, although 1.{self.minor} lacks them(use older ones, "
-                "or choose a later --kubernetes)"
+                f"these API versions worked, although 1.{self.minor} lacks them: {{names}}; use "
+                "older ones, or choose a later --kubernetes"
             )
             self.note(Notice("field-of-later-release", text), version)
 

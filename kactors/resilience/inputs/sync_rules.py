@@ -65,27 +65,30 @@ def unmarked(obj: Object) -> Object:
 
 
 def sync_warnings(obj: Object, deployer: Deployer) -> Iterator[Notice]:
-    """Yield the warnings about annotations of a marked object that have no effect in the check."""
+    """Yield the warnings about annotations of a marked object that have no effect in the check.
+
+    Their texts have ``{names}`` in the place of the list of objects.
+    """
     if not (annotations := _annotations(obj)):
         return
     if is_synced(obj):
         if phases_of(obj) == ["never"] and not str(annotations.get(HOOK)).startswith("test"):
             text = (
-                "these objects were left out, as a successful sync does not apply them(test them "
-                "in a real cluster)"
+                "these objects were left out, as a successful sync does not apply them: {names}; "
+                "test them in a real cluster"
             )
             yield Notice("objects-left-out", text, reason="not-synced")
         return
     if phases_of(obj) == ["never"]:
         text = (
-            "these objects were left out, as Helm skips hooks with an unknown phase(correct "
-            "their annotation helm.sh/hook)"
+            "these objects were left out, as Helm skips hooks with an unknown phase: {names}; "
+            "correct their annotation helm.sh/hook"
         )
         yield Notice("objects-left-out", text, reason="unknown-phase")
     if HOOK in annotations and applier_of(obj) is Deployer.FLUX:
         text = (
-            "Flux applies these hooks of Helm as ordinary objects, since they are in no "
-            "chart(move them into a chart if they must run as hooks)"
+            "Flux applies these hooks of Helm as ordinary objects, since they are in no chart: "
+            "{names}; move them into a chart if they must run as hooks"
         )
         yield Notice("ignored-input", text, input="helm-hooks")
     # Many charts annotate their hooks for both tools, and their CRDs for server-side apply.
@@ -94,7 +97,7 @@ def sync_warnings(obj: Object, deployer: Deployer) -> Iterator[Notice]:
     if (has_effect or annotations.keys() & {SYNC_HOOK, SYNC_WAVE}) and not phases_of(obj):
         text = (
             f"{deployer} ignores Argo CD's annotations on these objects (if Argo CD deploys them, "
-            "check their Application)"
+            f"check their Application): {{names}}"
         )
         yield Notice("ignored-input", text, input="argo-cd-annotations")
 

@@ -139,7 +139,10 @@ def _expanded(space: Workspace, application: Manifest, text: str) -> str:
             )
             return placeholder(name)
         # Its name may be a part of a password.
-        text = f"Argo CD drops an unknown $VARIABLE in {application}: write $$ for a literal $"
+        text = (
+            f"Argo CD drops an unknown $VARIABLE in {application}: $$ is a $, so write that to "
+            "keep the text"
+        )
         space.warnings.append(
             Notice("variable-not-resolved", text, reason="unset", names=application)
         )

@@ -25,16 +25,17 @@ _VARIABLE: Final = re.compile(
 #: Such as ``${__field.name}`` in a dashboard, or ``${1}`` beside a regular expression.
 _NO_VARIABLE: Final = re.compile(r"\$\{(?![A-Za-z_]\w*[}:=/#%^,])")
 _WARNINGS: Final = {
-    "malformed": "Flux refuses or changes a ${ that begins no variable (write $${)",
+    "malformed": ("Flux refuses or changes a ${ that begins no variable (write $${): {names}"),
     "no-value": (
-        "variables of unknown value got placeholders (define those that matter in "
-        "postBuild.substitute)"
+        "variables of unknown value got placeholders: {names}; define those that matter in "
+        "postBuild.substitute"
     ),
     "unset": (
-        "Flux replaces unset variables by nothing (define them, or write $${ to keep the text)"
+        "Flux replaces unset variables by nothing: {names}; define them, or write $${ to keep "
+        "the text"
     ),
     "function": (
-        "string functions of variables were ignored (check that the plain values will do)"
+        "string functions of variables were ignored: {names}; check that the plain values will do"
     ),
 }
 _SWITCH: Final = "kustomize.toolkit.fluxcd.io/substitute"
@@ -135,7 +136,7 @@ class Variables:
     def warnings(self) -> Iterator[Notice]:
         """Yield a warning for each way in which variables did not get their real values."""
         for reason, names in self.notes.items():
-            text = f"{_WARNINGS[reason]}: {listed(names, 20)}"
+            text = _WARNINGS[reason].replace("{names}", listed(names, 20))
             yield Notice("variable-not-resolved", text, reason=reason, names=as_field(names))
 
     def _scalar(self, text: str, key: str) -> Any:
