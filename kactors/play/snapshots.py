@@ -197,7 +197,10 @@ class Worlds:
         earlier = [snapshot for snapshot in self.snapshots if snapshot.at_ns <= to_ns]
         if not earlier:
             oldest = min((snapshot.at_s for snapshot in self.snapshots), default=0.0)
-            raise CannotPlay(f"the cluster begins at {oldest:.0f} s: it cannot be rewound further")
+            raise CannotPlay(
+                f"the cluster begins at {oldest:.0f} s: it cannot be rewound further, so choose a "
+                "shorter time"
+            )
         chosen = earlier[-1]
         revision = int(self.now.get("revision", 0)) + _REVISIONS_AHEAD
         before, self._current, self.ready = self._current, None, trio.Event()

@@ -105,7 +105,10 @@ def scheduler_of(
             core.pod_changed(None, assumptions.completed(pod), 0)
     except KactorsError as problem:
         description = f"{latest.get('kind', 'object').lower()} {key_of(latest)}"
-        raise BadDump(f"{description} of the dump cannot be used: {problem}") from problem
+        raise BadDump(
+            f"{description} of the dump cannot be used: {problem}; correct it, or remove it from "
+            "the dump"
+        ) from problem
     return core
 
 

@@ -82,7 +82,7 @@ def test_the_basic_evidence_cannot_be_waived():
 def test_a_run_whose_process_has_died_prevents_a_pass_and_a_new_baseline():
     result = check(trial={"is_complete": False, "lost": [Notice("runs-lost", "it died")]})
     assert result.judgement.reason == "a run is missing"
-    assert result.why_incomplete == "not all events were run"
+    assert result.why_incomplete == "not all events were run (let the check finish)"
 
 
 @pytest.mark.reports("applications-read")

@@ -73,7 +73,10 @@ def _manifests(options: BenchOptions) -> tuple[Object, ...]:
     except InvalidScenario as problem:
         raise BenchError(f"--scheduler-manifests: {problem}") from problem
     if not objects:
-        raise BenchError("--scheduler-manifests: the files contain no objects")
+        raise BenchError(
+            "--scheduler-manifests: the files contain no objects; give files with Kubernetes "
+            "manifests"
+        )
     return objects
 
 
@@ -97,7 +100,10 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[l
         )
     for pid in options.pids:
         if not is_running(pid):
-            raise BenchError(f"--pid: there is no process {pid} of this user")
+            raise BenchError(
+                f"--pid: there is no process {pid} of this user; give the id of a running process "
+                "that you own"
+            )
     kubeconfig = None if options.kubeconfig is None else Kubeconfig.read(options.kubeconfig)
     cluster = LiveTarget(
         kubeconfig=kubeconfig,

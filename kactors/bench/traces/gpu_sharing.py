@@ -158,7 +158,10 @@ class GpuShare(VectorFilterPlugin, ReservePlugin):
         """
         count = node.known.allocatable.get(GPU_MILLI) // WHOLE
         if count > _GPUS_MAX:
-            raise TraceError(f"node {node.name} has {count:,} GPUs; at most {_GPUS_MAX} are shared")
+            raise TraceError(
+                f"node {node.name} has {count:,} GPUs; at most {_GPUS_MAX} are shared: correct "
+                "its size, or leave out --share-gpus"
+            )
         gpus, others = [WHOLE] * count, []
         for uid, pod in node.pods.items():
             wanted = pod.needs.requests.get(GPU_MILLI)

@@ -327,7 +327,10 @@ class Installation:
                 if known is None or not field(known, "spec", "selector"):
                     workloads[name_of(obj)] = obj
         if not workloads:
-            raise InvalidScenario(f"{deployment} is no file with a Deployment or StatefulSet")
+            raise InvalidScenario(
+                f"{deployment} is no file with a Deployment or StatefulSet: give the operator's "
+                "manifest with --deployment"
+            )
         if name and name not in workloads:
             raise InvalidScenario(f"{file} has no Deployment {name}, only {', '.join(workloads)}")
         if not name:

@@ -48,7 +48,9 @@ def read_manifests(source: str | Path | Object, folder: Path) -> Iterator[Object
         return
     path = folder / source if (folder / source).exists() else Path(source)
     if not path.exists():
-        raise KactorsError(f"there is no file {source} in {folder} or {Path.cwd()}")
+        raise KactorsError(
+            f"there is no file {source} in {folder} or {Path.cwd()}: correct the path"
+        )
     if chart_at(path) or (path.is_file() and is_kustomization(path)):
         yield from read_for_user(path).objects
         return

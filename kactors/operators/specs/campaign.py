@@ -63,8 +63,8 @@ _NOT_JUDGED: Final = {
         "no time was left to confirm what these changes suggest: {names}; raise --max-time"
     ),
     "waits": (
-        "these changes were not judged, as the operator {wait}: {names}; give the images that it "
-        "waits for with --images"
+        "these changes were not judged, as the operator {wait}: {names}; supply what it lacks, "
+        "for example with --images"
     ),
 }
 

@@ -187,7 +187,8 @@ class Baseline:
             replicas = {w["name"]: int(w.get("replicas", 0)) for w in document["workloads"]}
         except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
             raise InvalidScenario(
-                f"{name} is not a result of `kactors run PATH --json FILE` for manifests"
+                f"{name} is not a result of `kactors run PATH --json FILE` for manifests: write "
+                "the baseline with that command"
             ) from None
         return cls(findings, cells, services, mistakes, untested, replicas)
 

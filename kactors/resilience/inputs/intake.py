@@ -87,8 +87,8 @@ _AS_DEPLOYMENTS: Final = (
     "traffic were not simulated: {names}; test those in a real cluster"
 )
 _LEFT_OUT: Final = {
-    "Node": ("Nodes among the manifests were ignored (give them with --cluster): {names}"),
-    "APIService": ("aggregated APIs were not called: {names}; test them in a real cluster"),
+    "Node": "Nodes among the manifests were ignored (give them with --cluster): {names}",
+    "APIService": "aggregated APIs were not called: {names}; test them in a real cluster",
 }
 
 
@@ -317,7 +317,7 @@ class _Reader:
     def _note_later_fields(self, obj: Object, name: str, resource: Resource) -> None:
         warning = (
             f"these fields worked, although Kubernetes 1.{self.minor} lacks them: {{names}}; "
-            f"remove them, or choose a later --kubernetes"
+            "remove them, or choose a later --kubernetes"
         )
         for plural, part in {resource.plural: obj, "pods": template_of(obj)}.items():
             if part and plural in FIELDS_SINCE:

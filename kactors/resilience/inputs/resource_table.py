@@ -136,7 +136,7 @@ def _check_fields(item: Any, known: Collection[str], required: Iterable[str], pl
             raise InvalidScenario(f"{place}: there is no field {key!r}: use {', '.join(known)}")
     for key in required:
         if not _items(item.get(key)):
-            raise InvalidScenario(f"{place}: the field {key} is missing")
+            raise InvalidScenario(f"{place}: the field {key} is missing: add it")
 
 
 def _texts(item: Object, key: str, place: str) -> tuple[str, ...]:

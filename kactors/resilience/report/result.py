@@ -35,6 +35,7 @@ from kactors.scenario.why.explanation import Explanation
 PLACEHOLDERS: Final = (
     "Do not apply this as shown: some values are redacted. --patches DIR writes the real ones."
 )
+_NOT_ALL_EVENTS: Final = "not all events were run (let the check finish)"
 _UNREAD: Final = "a part of the application was left out"
 #: The codes of the warnings that say why evidence is missing.
 _REASONS: Final = {
@@ -137,7 +138,7 @@ class Result:
         has_ended = trial.is_complete or bool(trial.lost)
         return (
             Evidence("workloads-came-up", f"{listed(trial.down)} did not come up", not trial.down),
-            Evidence("events-ran", "not all events were run (let the check finish)", has_ended),
+            Evidence("events-ran", _NOT_ALL_EVENTS, has_ended),
             Evidence(
                 "workload-checked",
                 "no event applied to any workload (select other events with --event)",
@@ -171,7 +172,7 @@ class Result:
                 else "the check was interrupted"
             )
         if not (self.trial.runs and self.trial.is_complete):
-            return "not all events were run"
+            return _NOT_ALL_EVENTS
         gaps = (one for one in self._evidence() if not one.observed)
         return next((gap.lack for gap in gaps if not self._is_waived(gap)), "")
 

@@ -249,8 +249,8 @@ class Survey:
 
     def _enter_removal(self, old: Application, note: str = "") -> None:
         reason = (
-            "it is no longer deployed, and no event tests what depends on it(check that nothing "
-            "does)"
+            "it is no longer deployed, and no event tests what depends on it; check that nothing "
+            "does"
         )
         if note:
             reason += f". {note}"
@@ -465,6 +465,7 @@ def _baselines_in(file: Path, *, has_old_version: bool) -> dict[str, Baseline]:
         }
     except (ValueError, TypeError, KeyError, RecursionError):
         raise InvalidScenario(
-            f"{file} is not a result of `kactors run ROOT --all --json FILE`"
+            f"{file} is not a result of `kactors run ROOT --all --json FILE`: write the baseline "
+            "with that command"
         ) from None
     return {name: Baseline.parse(json.dumps(one), str(file)) for name, one in results.items()}

@@ -97,7 +97,8 @@ class Assumptions:
             is_counted = workload.kind != "DaemonSet" and workload.replicas
             if is_counted and isinstance(quorum, int) and quorum > workload.replicas:
                 raise InvalidScenario(
-                    f"--assume: {workload.label} has fewer replicas than a quorum of {quorum}"
+                    f"--assume: {workload.label} has fewer replicas than a quorum of {quorum}: "
+                    "lower the quorum, or add replicas"
                 )
         return cls(traits)
 

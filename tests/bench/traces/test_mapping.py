@@ -280,7 +280,7 @@ def test_a_built_in_format_lists_its_first_ignored_columns_as_they_are_spelled(t
 
     _, notes = read(tmp_path, f"JobID|Submit|Elapsed|NCPUS|{others}\n1|0|00:09|1{'|' * 20}\n")
 
-    assert notes.endswith("MaxRSSNode11 and 8 more")
+    assert notes.endswith("MaxRSSNode11 and 8 more; if one matters, give its meaning with --column")
 
 
 @pytest.mark.parametrize(

@@ -105,7 +105,10 @@ class Api:
                 await sleep(tries * _PAUSE_SECONDS)
         except (StreamError, HttpError, TooSlowError) as problem:
             reason = str(problem) or f"no answer in {_TIMEOUT_SECONDS:g} s"
-            raise BenchError(f"the API server cannot be reached: {reason}") from problem
+            raise BenchError(
+                f"the API server cannot be reached: {reason}; check the kubeconfig, and that the "
+                "cluster runs"
+            ) from problem
         finally:
             self._idle.append(client)
         if response.status >= HTTPStatus.MULTIPLE_CHOICES:
@@ -121,7 +124,10 @@ class Api:
                 raise
             return {}
         except (ValueError, TypeError) as problem:
-            raise BenchError(f"GET {path}: the answer is not that of an API server") from problem
+            raise BenchError(
+                f"GET {path}: the answer is not that of an API server; check the server in the "
+                "kubeconfig"
+            ) from problem
 
     async def pages(self, path: str, selector: str = "") -> AsyncIterator[Object]:
         """Yield the pages of a list."""
@@ -153,7 +159,10 @@ class Api:
                 return kind
             if obj["kind"] not in await self._discover(version):
                 await sleep(_PAUSE_SECONDS)
-        raise BenchError(f"the cluster does not serve the kind {obj['kind']} of {version}")
+        raise BenchError(
+            f"the cluster does not serve the kind {obj['kind']} of {version}: install its CRD, or "
+            "enable that API"
+        )
 
     async def all_kinds(self) -> list[Kind]:
         """Return the kinds whose objects can be listed and deleted."""

@@ -66,7 +66,10 @@ class Kubeconfig:
             user = _entry(config, "user", context["user"]) if context.get("user") else {}
             address = urlsplit(cluster["server"])
             if address.scheme not in {"http", "https"} or not address.hostname or address.port == 0:
-                raise BenchError(f"{file}: the server {cluster['server']!r} is not a URL of HTTPS")
+                raise BenchError(
+                    f"{file}: the server {cluster['server']!r} is not a URL of HTTPS: give one "
+                    "that begins with https://"
+                )
             unsupported = [name for name in _UNSUPPORTED if cluster.get(name) or user.get(name)]
         except _MALFORMED as problem:
             raise BenchError(f"{file} is not a complete kubeconfig: {problem!r}") from problem

@@ -216,6 +216,9 @@ async def _remove_namespaces(api: Api, selector: str) -> int:
     deadline = current_time() + _NAMESPACE_SECONDS
     while left := await api.objects(NAMESPACES.path(), selector):
         if current_time() > deadline:
-            raise BenchError(f"the namespace {name_of(left[0])} is still terminating")
+            raise BenchError(
+                f"the namespace {name_of(left[0])} is still terminating: wait until it is gone, "
+                "and run the command again"
+            )
         await sleep(0.5)
     return len(namespaces)

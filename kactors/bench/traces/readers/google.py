@@ -205,7 +205,9 @@ class Machines2011(_Histories):
             capacity.update(self.given(values))
         if len(capacity) < len(self.VALUES):
             self.notes.skip(
-                "no-capacity", "a machine without a capacity was ignored", rows=len(events)
+                "no-capacity",
+                "a machine without a capacity was ignored; add its capacity to have it replayed",
+                rows=len(events),
             )
             return
         exists = was_removed = False

@@ -83,7 +83,11 @@ def _of_philly_job(job: dict[str, Any], notes: Notes) -> Iterator[Row]:
         notes.skip("no-attempt", "a job without a recorded attempt was ignored")
         return
     if min(lengths, default=0) < 0 or len(lengths) + still_runs < len(times):
-        notes.skip("invalid-times", "an attempt without valid times was ignored", rows=0)
+        notes.skip(
+            "invalid-times",
+            "an attempt without valid times was ignored; correct them to have it replayed",
+            rows=0,
+        )
     if len(attempts) > 1:
         notes.assume(
             "one-attempt",

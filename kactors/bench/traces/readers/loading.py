@@ -235,4 +235,7 @@ def _spool() -> Iterator[Spool]:
             f"the sorted trace cannot be written: {problem.strerror}: set TMPDIR elsewhere"
         ) from problem
     except (OverflowError, UnicodeError) as problem:
-        raise TraceError(f"a pod or a node has an impossible value: {problem}") from problem
+        raise TraceError(
+            f"a pod or a node has an impossible value: {problem}; check the amounts, the times "
+            "and their units"
+        ) from problem

@@ -66,7 +66,7 @@ class Reading(ExitStack):
                 parts = unpacked_parts(io.BufferedReader(source))
                 yield from _of_simkube(parts, name, notes)
             elif not start:
-                raise TraceError(f"{file}: the file is empty")
+                raise TraceError(f"{file}: the file is empty: give a file with pods or nodes")
             elif start.startswith(("{", "[")):
                 yield from self._of_json(json_values(source.text(), name, notes), name, notes)
             elif start.startswith(("apiVersion:", "---")):

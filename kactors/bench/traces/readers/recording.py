@@ -65,7 +65,12 @@ def json_values(stream: IO[str], file: str, notes: Notes) -> Iterator[tuple[int,
                 ) from None
             if ended:
                 notes.rows.read += 1
-                notes.skip("cut-off", "the last object is cut off, and was ignored", line)
+                notes.skip(
+                    "cut-off",
+                    "the last object is cut off, and was ignored; check that the recording is "
+                    "complete",
+                    line,
+                )
                 return
             more = stream.read(max(_CHUNK, len(text) - position))
             text, position, ended = text[position:] + more, 0, not more

@@ -98,7 +98,7 @@ def _render_source(
     else:
         root, folder = git_path(space, url, revision, source.required("path"), origin)
     if not folder.is_dir() and not is_chart(folder):
-        raise InvalidScenario(f"{source.owner}: there is no folder {folder}")
+        raise InvalidScenario(f"{source.owner}: there is no folder {folder}; correct the path")
     source_overrides.apply_overrides(source, source_overrides.override_files(folder, application))
     expanded = partial(_expanded, space, application)
 

@@ -25,7 +25,7 @@ _VARIABLE: Final = re.compile(
 #: Such as ``${__field.name}`` in a dashboard, or ``${1}`` beside a regular expression.
 _NO_VARIABLE: Final = re.compile(r"\$\{(?![A-Za-z_]\w*[}:=/#%^,])")
 _WARNINGS: Final = {
-    "malformed": ("Flux refuses or changes a ${ that begins no variable (write $${): {names}"),
+    "malformed": "Flux refuses or changes a ${ that begins no variable (write $${): {names}",
     "no-value": (
         "variables of unknown value got placeholders: {names}; define those that matter in "
         "postBuild.substitute"
