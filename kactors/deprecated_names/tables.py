@@ -379,6 +379,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "RaftMessages",
         "StateHash",
     ),
+    "resilience.diagnosis.limits": _moved_to("resilience.diagnosis.baseline", "Baseline"),
     "resilience.fixes.search": {"Repair": "FixSearch"},
     "resilience.runs.impact": {"Obstacle": "WaitReason"},
     "resilience.terms": {"Problem": "Diagnosis", "Remedy": "Fix"},

@@ -32,8 +32,9 @@ from kactors.evidence.acceptance import Acceptance, WarningText
 from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Progress
 from kactors.resilience.accept_rules import for_release
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.diagnosis.findings import Finding, findings_of
-from kactors.resilience.diagnosis.limits import Baseline, Limits
+from kactors.resilience.diagnosis.limits import Limits
 from kactors.resilience.diagnosis.regressions import is_known, worse_cells
 from kactors.resilience.diagnosis.untested import untested_parts
 from kactors.resilience.fixes.search import FixSearch

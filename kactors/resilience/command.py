@@ -28,7 +28,7 @@ from kactors.errors import KactorsError
 from kactors.evidence.acceptance import WarningText
 from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
-from kactors.resilience.diagnosis.limits import Baseline
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.fixes.application_values import ApplicationValueSearch
 from kactors.resilience.fixes.value_search import ValueSearch
 from kactors.resilience.inputs.lifecycle import (

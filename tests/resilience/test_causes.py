@@ -12,7 +12,7 @@ import pytest
 
 from kactors.api.objects import deep_copy
 from kactors.resilience.check import Check
-from kactors.resilience.diagnosis.limits import Baseline
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.inputs.lifecycle import Lifecycle
 from kactors.resilience.runs.events import Event
 from kactors.resilience.runs.impact import Impact, Second, WaitReason

@@ -12,7 +12,7 @@ from kactors.api.dumps.dump import Dump
 from kactors.api.objects import deep_copy
 from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
-from kactors.resilience.diagnosis.limits import Baseline
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.fixes.proposals import fix_for
 from kactors.resilience.inputs.lifecycle import Lifecycle
 from kactors.resilience.patches import patch_of

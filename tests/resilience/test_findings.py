@@ -10,7 +10,7 @@ from kactors.api.objects import deep_copy
 from kactors.evidence.notice import Notice
 from kactors.resilience.accept_rules import for_release
 from kactors.resilience.check import Check
-from kactors.resilience.diagnosis.limits import Baseline
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.diagnosis.near_misses import budget_miss, meant_budget, meant_spreading
 from kactors.resilience.inputs.intake import take_in
 from kactors.resilience.patches import as_yaml

@@ -9,8 +9,9 @@ import pytest
 
 from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.diagnosis.causes import is_mistake
-from kactors.resilience.diagnosis.limits import Baseline, Limits
+from kactors.resilience.diagnosis.limits import Limits
 from kactors.resilience.fixes.proposals import fix_for
 from kactors.resilience.fixes.value_search import ValueSearch
 from kactors.resilience.inputs.intake import take_in

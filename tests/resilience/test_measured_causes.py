@@ -6,9 +6,10 @@ from math import inf
 import attrs
 import pytest
 
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.diagnosis.causes import cause_at_start, causes_of, title_of
 from kactors.resilience.diagnosis.findings import findings_of
-from kactors.resilience.diagnosis.limits import Baseline, Limits
+from kactors.resilience.diagnosis.limits import Limits
 from kactors.resilience.diagnosis.near_misses import meant_budget, meant_spreading, miss_of
 from kactors.resilience.runs.impact import Impact, Second, WaitReason
 from kactors.resilience.runs.trial import Trial

@@ -8,7 +8,7 @@ import pytest
 
 from kactors.api.objects import deep_copy
 from kactors.resilience.check import Check
-from kactors.resilience.diagnosis.limits import Baseline
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.fixes.search import changed
 from kactors.resilience.inputs.lifecycle import Lifecycle
 from kactors.resilience.inputs.release import template_of

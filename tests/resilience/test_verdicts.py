@@ -11,7 +11,7 @@ import pytest
 from kactors.evidence.acceptance import Acceptance, Rule, WarningText
 from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
-from kactors.resilience.diagnosis.limits import Baseline
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.inputs.reading import UNREAD
 from kactors.resilience.report import page, text
 from kactors.resilience.report.sarif import sarif

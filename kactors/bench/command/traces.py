@@ -99,7 +99,8 @@ def _prepare(
 ) -> Comparison:
     """Check the trace, the policies and the baseline, and print what is known before a replay."""
     from kactors.bench.traces.gpu_sharing import share_gpus
-    from kactors.bench.traces.results.comparing import Comparison, earlier_rounds, read_baseline
+    from kactors.bench.traces.results.baseline_file import read_baseline
+    from kactors.bench.traces.results.comparing import Comparison, earlier_rounds
     from kactors.bench.traces.simulation.policies import Policy, parts_without_effect
 
     options = session.options

@@ -8,6 +8,7 @@ import attrs
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.evidence.notice import Notice
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.diagnosis.causes import (
     CHOICES,
     cause_at_start,
@@ -19,7 +20,7 @@ from kactors.resilience.diagnosis.causes import (
 )
 from kactors.resilience.diagnosis.changes.comparison import with_old_release
 from kactors.resilience.diagnosis.installs import diagnose_install
-from kactors.resilience.diagnosis.limits import Baseline, Limits
+from kactors.resilience.diagnosis.limits import Limits
 from kactors.resilience.diagnosis.services import broken_services
 from kactors.resilience.diagnosis.upgrades import diagnose_upgrades
 from kactors.resilience.diagnosis.workloads import diagnose_workloads

@@ -7,10 +7,11 @@ workload is no worse off for that, so the new finding is no regression.
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.diagnosis.causes import evicted_at_once, is_near_miss, replaced_at_once
 from kactors.resilience.diagnosis.changes.change import Change
 from kactors.resilience.diagnosis.findings import Finding
-from kactors.resilience.diagnosis.limits import Baseline, Scope
+from kactors.resilience.diagnosis.limits import Scope
 from kactors.resilience.inputs.lifecycle import UPGRADE
 from kactors.resilience.inputs.release import Workload
 from kactors.resilience.runs.events import DRAINS, ROLLOUTS

@@ -11,7 +11,7 @@ from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Progress
 from kactors.resilience.check import Check, NoWorkloads
 from kactors.resilience.command import BadOptions, Earlier, check_of, read_path, scratch_folders
-from kactors.resilience.diagnosis.limits import Baseline
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.inputs.gitops.repository import Repository
 from kactors.resilience.inputs.reading import Reading
 from kactors.resilience.repository.revision import Tree, export, is_tracked

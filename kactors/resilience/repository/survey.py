@@ -24,7 +24,7 @@ from kactors.resilience.command import (
     refuse_contradictions,
     scratch_folders,
 )
-from kactors.resilience.diagnosis.limits import Baseline
+from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.inputs.gitops.repository import Repository
 from kactors.resilience.inputs.reading import Reading, has_workloads, with_notes
 from kactors.resilience.inputs.resource_table import read_table
