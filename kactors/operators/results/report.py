@@ -215,8 +215,8 @@ def as_html(result: Perturbation, files: Sequence[Path | None], judgement: Judge
     if result.stand_ins:
         rows += (heading("Stand-ins to fill in"), tag("pre", escape(result.stand_ins)))
     count = len(result.found)
-    findings = counted(count, "finding") if count else "no findings"
-    title = f"{result.component}: {findings}"
+    count_text = counted(count, "finding") if count else "no findings"
+    title = f"{result.component}: {count_text}"
     facts = tag(
         "p", escape(f"{_headline(result)} · {result.cpu_s:.0f} CPU seconds"), class_="facts"
     )

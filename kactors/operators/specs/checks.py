@@ -305,7 +305,7 @@ class SpecChecks:
         parts = [probe.changes[:middle], probe.changes[middle:]]
         if traced := [change for change in probe.changes if arrived(markers_of(change), facts)]:
             others = tuple(change for change in probe.changes if change not in traced)
-            parts: list[tuple[SpecChange, ...]] = [(change,) for change in traced]
+            parts = [(change,) for change in traced]
             if others:
                 parts.append(others)
         self.queue += (Probe("created", part, priority, is_part=True) for part in parts)
