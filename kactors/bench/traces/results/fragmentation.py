@@ -71,8 +71,8 @@ def fragmentation(
         owners = np.repeat(np.arange(len(free)), [len(parts) for parts in gpus.parts])
         parts = np.array([part for parts in gpus.parts for part in parts], np.float64)
         for row, wanted in enumerate(size[gpus.column] for size in kinds):
-            too_small = np.where(parts < min(wanted, gpus.whole), parts, 0.0)
-            slivers = np.bincount(owners, too_small, len(free))
+            useless_parts = np.where(parts < min(wanted, gpus.whole), parts, 0.0)
+            slivers = np.bincount(owners, useless_parts, len(free))
             too_small[row] |= room[gpus.column] - slivers < wanted
             unusable[row, gpus.column] = slivers[~too_small[row]].sum()
     # Unlike a matrix product, this needs no copy of the mask as floats.
