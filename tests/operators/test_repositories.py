@@ -49,10 +49,11 @@ def test_every_manifest_is_applied_as_it_is_or_named_with_a_reason(deploy):
 
     assert {"backend", "data", "db-admins", "optional"} <= objects.keys()
     assert "allowVolumeExpansion" not in objects["fixed"]
+    advice = "check that the operator needs none of them"
     assert [text.partition("because ")[2] for text in operator.left_out[1:]] == [
-        "they are patches or have invalid values: ConfigMap <your name>, Secret blank",
-        "the cluster does not know their kinds: ServiceMonitor metrics",
-        "an earlier one has the same name: Secret optional",
+        f"they are patches or have invalid values: ConfigMap <your name>, Secret blank; {advice}",
+        f"the cluster does not know their kinds: ServiceMonitor metrics; {advice}",
+        f"an earlier one has the same name: Secret optional; {advice}",
     ]
 
 
@@ -70,7 +71,8 @@ def test_the_kinds_of_an_older_release_are_applied_in_it(deploy, version, kind, 
     old, new = (Installation("./a", [str(deploy)], kubernetes=one) for one in ("1.21", "1.25"))
 
     assert kind in [obj["kind"] for obj in old.objects]
-    assert any(text.endswith(f"know their kinds: {kind} db-admins") for text in new.left_out)
+    ending = f"know their kinds: {kind} db-admins; check that the operator needs none of them"
+    assert any(text.endswith(ending) for text in new.left_out)
 
 
 def write(folder, files):

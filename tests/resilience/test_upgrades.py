@@ -9,7 +9,7 @@ from kactors.api.patch import apply_strategic_patch
 from kactors.cli.main import main
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.installs import diagnose_install
-from kactors.resilience.diagnosis.untested import _missing_images
+from kactors.resilience.diagnosis.untested import _missing_images, untested_parts
 from kactors.resilience.diagnosis.upgrade_losses import losses_between
 from kactors.resilience.diagnosis.upgrades import _kept, diagnose_upgrades
 from kactors.resilience.fixes.proposals import fix_for
@@ -275,7 +275,7 @@ def test_a_job_at_which_the_installation_fails_is_a_warning():
     add_job(web, "migrate")
     failure = Failure("not-ready", "install", web.objects[-1], "it has failed")
     trial = Trial(installation_of(web.objects), failures=[("install", failure)])
-    assert "Job migrate: it has failed" in "".join(Check()._untested(trial, []))
+    assert "Job migrate: it has failed" in "".join(untested_parts(trial, [], Check().events))
 
 
 @pytest.mark.reports("containers-simulated")
