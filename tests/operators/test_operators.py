@@ -253,7 +253,9 @@ def test_an_error_that_lasts_without_faults_and_streaming_lists_are_named() -> N
 
     assert "manager streams its lists, which are never old: --kubernetes 1.33" in done.stderr
     warning = result["warnings"][-1]
-    assert warning.endswith("later work may be untested: level=error msg=no binary")
+    assert warning.endswith(
+        "later work may be untested: level=error msg=no binary; correct that error first"
+    )
     assert warning in done.stdout
 
 
