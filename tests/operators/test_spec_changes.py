@@ -114,7 +114,9 @@ def test_a_change_after_which_the_operator_adds_to_the_spec_is_named_and_spoils_
 
     (warning,) = (text for text in result["warnings"] if "has added to the spec" in text)
     assert result["runs"] > 1
-    assert warning.endswith(": service.fields-set and service.labels-set")
+    assert warning.endswith(
+        ": service.fields-set and service.labels-set; check by hand that they can be undone"
+    )
 
 
 @pytest.mark.slow

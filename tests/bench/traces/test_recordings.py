@@ -82,8 +82,8 @@ def test_a_recording_may_be_cut_off_anywhere_in_its_last_object(tmp_path):
 
         assert pods == PODS[:-1]
         assert (
-            f"cut off, and was ignored; check that the recording is complete (line {WATCHED[:start].count(chr(10)) + 1})"
-            in notes
+            "cut off, and was ignored; check that the recording is complete "
+            f"(line {WATCHED[:start].count(chr(10)) + 1})" in notes
         )
 
 
