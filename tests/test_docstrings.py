@@ -9,8 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from kactors import PUBLIC_MODULES
-
 ROOT = Path(__file__).parents[1]
 FOLDERS = ("kactors", "tests", "benchmarks", "docs", "scenarios", "tools")
 OPENING = re.compile(r"(What|How|Which|Who|Whom|Whose|Where|When|Whether|Why)\b")
@@ -104,8 +102,6 @@ def test_docstrings_refer_to_what_exists() -> None:
     assert list(missing(sources)) == []
 
 
-#: The packages behind the API reference; `kactors.actors` exports the decorators of ``wire``.
-PUBLIC_PACKAGES = {module.split(".")[1] for module in PUBLIC_MODULES} | {"wire"}
 RUN_EXAMPLES = """
 import doctest, importlib, sys
 results = [doctest.testmod(importlib.import_module(name)) for name in sys.argv[1:]]
@@ -114,12 +110,11 @@ sys.exit(any(result.failed for result in results))
 
 
 @pytest.mark.slow
-def test_the_examples_of_the_public_packages_are_true() -> None:
+def test_the_examples_are_true() -> None:
     """They run in a process of their own, because the messages that they declare stay declared."""
     modules = [
         ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
-        for package in sorted(PUBLIC_PACKAGES)
-        for path in sorted((ROOT / "kactors" / package).rglob("*.py"))
+        for path in sorted((ROOT / "kactors").rglob("*.py"))
         if ">>> " in path.read_text()
     ]
     command = [sys.executable, "-c", RUN_EXAMPLES, *modules]

@@ -45,7 +45,7 @@ class Continuation:
 
         Example:
             >>> Continuation.parse(Continuation(7, b"default/web\0").token())
-            Continuation(revision=7, start=b'default/web\\x00')
+            Continuation(revision=7, start=b'default/web\x00')
         """
         stray = _STRAY(token)
         if stray or len(token) % 4 == 1:
