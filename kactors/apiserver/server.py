@@ -1,15 +1,26 @@
-"""The apiserver: one replica, as an actor.
+"""One replica of the API server, as an actor.
 
-Theory of operation
+This module assembles the components of a replica and passes each incoming message to one of them.
+Clients inside the cluster send these messages directly. For kubectl and other HTTP clients,
+`kactors.apiserver.http.front` translates requests into the same messages. A method marked with
+`serves` answers the message type of its argument once; one marked with `streams` sends many
+answers.
 
-A replica is stateless. When it starts, it lists all objects in etcd and watches them
-(`EtcdReflector`). It answers reads from its caches, after they have reached the required revision,
-and executes writes in etcd by compare-and-swap. If it crashes, only its open watches are lost, and
-clients resume them at another replica.
+A replica stores nothing itself. If it crashes, only its open watches are lost, and clients resume
+them at another replica. Its main components are:
 
-Until its caches are filled and the bootstrap policy exists, it refuses all requests with 503.
-Without the default roles every request would be forbidden, which clients would take for a final
-answer.
+* The *reflector* (`EtcdReflector`) lists and watches all keys of etcd. It gives each change to the
+  *follower* of the key's prefix, which is usually the watch cache of one resource.
+* `Api` authenticates and authorizes a request, and calls the handler of its verb. Reads are
+  answered from the watch caches, once these have reached the required revision. The *filters* for
+  auditing and for priority and fairness run before it.
+* `ObjectStore` admits and validates writes, and stores them in etcd by compare-and-swap.
+* `Aggregator` connects to *extension servers*, which are the servers that APIServices name.
+* The *meter* charges the CPU time and memory of requests to the simulated host, so that an
+  overloaded replica is slow. On a host without limits, as in a live cluster, it does nothing.
+
+Until its caches are filled and the default RBAC roles exist, a replica refuses API requests with
+503. Without these roles it would answer 403, which clients do not retry.
 """
 
 import traceback
@@ -46,7 +57,7 @@ from kactors.apiserver.authorization.node import NodeAuthorizer, NodeCaches
 from kactors.apiserver.authorization.rbac import RbacAuthorizer, RbacCaches
 from kactors.apiserver.auto_registration import LocalApiServices
 from kactors.apiserver.backend import Backend
-from kactors.apiserver.cache.etcd_reflector import EtcdReflector
+from kactors.apiserver.cache.etcd_reflector import EtcdReflector, Follower
 from kactors.apiserver.cache.watch_cache import Caches
 from kactors.apiserver.cached_reads import NOT_AT_ONCE, CachedReads
 from kactors.apiserver.compactor import Compactor
@@ -82,6 +93,7 @@ from kactors.apiserver.policy.bootstrap import Bootstrap
 from kactors.apiserver.registry.hooks import DEVICE_CLAIMS, AdminAccess, EventLeases
 from kactors.apiserver.registry.object_store import ObjectStore
 from kactors.apiserver.registry.service_ranges import ServiceHooks, ServiceRanges
+from kactors.apiserver.registry.write import KindHooks
 from kactors.apiserver.resource_metrics import ResourceMetrics
 from kactors.apiserver.service_resolver import ServiceResolver, added_ranges
 from kactors.apiserver.storage import ETCD_ERRORS, Storage, is_custom, to_api_error
@@ -93,9 +105,9 @@ if TYPE_CHECKING:
     from kactors.apiserver.audit.outputs import Output
 
 
-_RBAC: Final = "rbac.authorization.k8s.io"
+_RBAC_GROUP: Final = "rbac.authorization.k8s.io"
 #: The status codes of requests that are refused before they reach a handler.
-_REFUSED: Final = frozenset({401, 403, 429})
+_REFUSAL_CODES: Final = frozenset({401, 403, 429})
 
 
 def silent(_line: str) -> None:
@@ -103,16 +115,22 @@ def silent(_line: str) -> None:
 
 
 class ApiServer(Actor):
-    """One apiserver replica: handles `ApiRequest`, `ApiWatch` and `Health` messages.
+    """One replica of the API server.
 
     Args:
+        config: the settings of the replica.
         log: called with each log message.
 
     Attributes:
-        ready: whether the replica handles requests.
-        audit: called with every response after the replica has started; see `Api`.
+        ready: whether the replica has finished its start, and handles requests.
+        audit: callbacks that `Api` calls with every response, for observers in the same process.
+            They are independent of the audit log, which ``config.audit`` configures.
+        custom: the custom resources that the replica serves.
+        backend: the storage, caches, clock and random numbers that all handlers share.
     """
 
+    # The mailbox limits the requests in progress. One replica may serve all nodes of a large
+    # cluster.
     mailbox = MailboxPolicy(requests_max=100_000)
 
     def __init__(self, config: ApiServerConfig, *, log: Callable[[str], None] = silent) -> None:
@@ -153,6 +171,8 @@ class ApiServer(Actor):
             self.backend, self._process, hardware, config.etcd[0].name, dict(config.stands_for)
         )
         resolver = ServiceResolver(self.backend, self, hosts=config.service_hosts)
+        # Several components need the backend and are also reached through it, so these attributes
+        # can be set only after it exists.
         self.backend.resolve_service = resolver.resolve
         self.backend.webhooks_fail_open = config.webhooks_fail_open
         self.aggregator = Aggregator(
@@ -162,15 +182,17 @@ class ApiServer(Actor):
         self.backend.custom_form = self.custom.form_in
         authorizer = self.backend.authorizer = _build_authorizer(caches, config.minor)
         admission = self._admission_configuration()
+        # The additional steps of writes to single resources, by API group and plural name.
+        hooks: dict[tuple[str, str], KindHooks] = {
+            ("", "services"): ServiceHooks(services, self.backend),
+            ("", "events"): EventLeases(etcd, config.event_seconds),
+            **dict.fromkeys(DEVICE_CLAIMS, AdminAccess(self.backend)),
+        }
         store = ObjectStore(
             self.backend,
             AdmissionChain(self.backend, admission.configured(config.plugins)),
             EscalationCheck(authorizer, self.backend.catch_up),
-            {
-                ("", "services"): ServiceHooks(services, self.backend),
-                ("", "events"): EventLeases(etcd, config.event_seconds),
-                **dict.fromkeys(DEVICE_CLAIMS, AdminAccess(self.backend)),
-            },
+            hooks,
             manage_fields=config.manage_fields,
             limited=(*config.limited_resources, *admission.limited_resources),
         )
@@ -181,7 +203,10 @@ class ApiServer(Actor):
         self.api = Api(
             self.backend,
             Authenticator(
-                config.authority, self._find, self.host.clock.wall_ns, anonymous=config.anonymous
+                config.authority,
+                self._find_for_token,
+                self.host.clock.wall_ns,
+                anonymous=config.anonymous,
             ),
             authorizer,
             store,
@@ -212,7 +237,8 @@ class ApiServer(Actor):
 
     def _make_audit_outputs(self) -> "list[Output]":
         """Return the configured outputs of the audit log."""
-        config, log = self.config, self.config.fault_log or self._log
+        config = self.config
+        log = config.fault_log or self._log
         if config.audit is None:
             return []
         from kactors.apiserver.audit.outputs import LogOutput, WebhookOutput
@@ -232,39 +258,46 @@ class ApiServer(Actor):
 
     def _service_ranges(self, caches: Caches) -> ServiceRanges:
         """Return the allocator of Service addresses and node ports."""
-        own, *second = map(AddressRange, self.config.service_cidrs)
+        # A dual-stack cluster has a second range, of the other IP family.
+        ranges = [AddressRange(cidr) for cidr in self.config.service_cidrs]
         return ServiceRanges(
-            own,
+            ranges[0],
             PortRange(*self.config.node_ports),
             self.random("service-ranges").below,
             further=lambda: added_ranges(caches),
-            second=second[0] if second else None,
+            second=ranges[1] if len(ranges) > 1 else None,
         )
 
     def _make_reflector(
         self, storage: Storage, caches: Caches, services: ServiceRanges
     ) -> EtcdReflector:
         """Return the reflector that updates the caches and the components that use them."""
-        taken = {taken.prefix: taken for taken in (services.taken_addresses, services.taken_ports)}
-        signalling = {
-            cache.prefix: SignallingFollower(cache, self._on_followed)
-            for cache in (caches.of(*followed) for followed in FOLLOWED)
-        }
-        definitions = caches.of(GROUP, DEFINITIONS)
-        signalling[definitions.prefix] = SignallingFollower(definitions, self._on_definitions)
+        followers: dict[bytes, Follower] = dict(caches.by_prefix)
+        # Each allocated Service address and node port has a key of its own in etcd.
+        for allocated in (services.taken_addresses, services.taken_ports):
+            followers[allocated.prefix] = allocated
+        # These followers update the cache as usual, and then wake a background task.
+        for group, resource in FOLLOWED:
+            cache = caches.of(group, resource)
+            followers[cache.prefix] = SignallingFollower(cache, self._on_condition_source_changed)
+        crds = caches.of(GROUP, DEFINITIONS)
+        followers[crds.prefix] = SignallingFollower(crds, self._on_crds_changed)
+
+        def follower_for_new_prefix(prefix: bytes, revision: int) -> Follower | None:
+            """Return a new cache for a custom resource; other unknown keys are ignored."""
+            return caches.add(prefix, revision) if is_custom(prefix) else None
+
         return EtcdReflector(
             storage,
-            {**caches.by_prefix, **taken, **signalling},
-            meet=lambda prefix, revision: (
-                caches.add(prefix, revision) if is_custom(prefix) else None
-            ),
+            followers,
+            meet=follower_for_new_prefix,
             log=self._log,
             on_lost=caches.close_watches,
         )
 
     def _start_tasks(self, store: ObjectStore, etcd: EtcdClient) -> None:
-        """Start the background tasks."""
-        self.start_soon(self._feed, name="feed")
+        """Start the tasks that need not wait for the caches; `_start_up` starts the others."""
+        self.start_soon(self._run_reflector, name="feed")
         self.start_soon(self.reflector.look_after, name="look after the feed")
         self.start_soon(self._start_up, name="bootstrap")
         self.start_soon(partial(self.custom.look_after, store), name="custom resources")
@@ -274,31 +307,39 @@ class ApiServer(Actor):
             compactor = Compactor(etcd, seconds, self._log)
             self.start_soon(compactor.run, name="compactor")
 
-    def _on_followed(self) -> None:
-        """Signal that objects with conditions, or APIServices, have changed."""
+    def _on_condition_source_changed(self) -> None:
+        """Wake the tasks that maintain status conditions and that poll extension servers.
+
+        The API server itself writes the conditions of FlowSchemas, APIServices and the default
+        ServiceCIDR. `FOLLOWED` lists the resources on which these depend.
+        """
         self._conditions.changed()
         self.aggregator.changed()
 
-    def _on_definitions(self) -> None:
-        """Signal that CustomResourceDefinitions have changed."""
+    def _on_crds_changed(self) -> None:
+        """Wake the tasks that establish CRDs and that register APIServices for their groups."""
         self.custom.changed()
         self._api_services.changed()
 
     def _follow_custom_resource(self, prefix: bytes) -> None:
+        """Create the watch cache of a custom resource, unless its objects have already done so."""
         self.reflector.follower(prefix, self.reflector.revision)
 
-    async def _feed(self) -> None:
+    async def _run_reflector(self) -> None:
         """Run the reflector that fills the watch caches."""
-        await self._meter.start()
+        await self._meter.start()  # takes time only after the replica ran out of memory
         await self.reflector.run()
 
     async def _start_up(self) -> None:
-        """Wait for the caches, then start the apiserver's background tasks."""
+        """Wait for the caches, create the built-in objects, and become ready.
+
+        The task then keeps the Service ``kubernetes`` and its endpoints up to date.
+        """
         await self.reflector.wait_until_ready()
         await self._meter.fill_caches()
         self.start_soon(self._meter.run, name="meter")
-        await self._bootstrap.run()
-        await self._kubernetes_service.turn()
+        await self._bootstrap.run()  # writes the default RBAC roles and bindings
+        await self._kubernetes_service.turn()  # one update; `run` below repeats it
         self.ready = True
         if self.config.api_services:
             self.start_soon(self._api_services.run, name="local APIServices")
@@ -309,8 +350,12 @@ class ApiServer(Actor):
             self.start_soon(upkeep.run, name="flow control")
         await self._kubernetes_service.run()
 
-    async def _find(self, resource: str, namespace: str, name: str) -> Object | None:
-        """Look up an object that a token refers to; an outdated cache will do, as upstream."""
+    async def _find_for_token(self, resource: str, namespace: str, name: str) -> Object | None:
+        """Return an object to which a service account token is bound; None if it is missing.
+
+        As in Kubernetes, an outdated cached object is accepted. A cache miss is checked again,
+        because the object may have been created a moment ago.
+        """
         if (entry := self._caches.of("", resource).get(namespace, name)) is not None:
             return entry.object
         try:
@@ -329,32 +374,42 @@ class ApiServer(Actor):
         if not self.ready:
             problem = _starting_error()
             return ApiResponse(problem.code, encode(problem.status()))
+        # The first request of a client pays for its TLS handshake.
         if not self._meter.is_connected(sender):
             await self._meter.connect(sender)
+        # Webhooks can take long. A client that has set `can_wait` is warned before anything is
+        # done, and then repeats the request with a longer timeout.
         if request.can_wait and may_call_webhooks(self._caches, request.group, request.resource):
             return ApiResponse(CALLS_WEBHOOKS)
         try:
+            # `further` holds more objects to create, so that a batch needs only one message.
             if request.further and request.verb == "create":
                 if self._handlers.create_all is not None:
                     return await self._handlers.create_all(request)
                 return await create_all(self.api, self._handlers.answer, request)
             response = await self._handlers.answer(request)
         except Exception:
-            # A simulation reports our bug. A live server logs it, and serves the other requests.
+            # This is a bug in kactors. A simulation has no `fault_log`, and fails so that the bug
+            # is noticed. A live server logs it, and goes on serving other requests.
             if self.config.fault_log is None:
                 raise
             request_text = f"{request.verb} {request.resource} {request.namespace}/{request.name}"
             self.config.fault_log(f"{self.address}: {request_text}: {traceback.format_exc()}")
             fault = InternalError("internal error while handling the request: see the log")
             return ApiResponse(fault.code, encode(fault.status()))
-        if response.code in _REFUSED:
+        if response.code in _REFUSAL_CODES:
             self._process.charge(costs.REFUSAL, "refused requests")
         return response
 
     @serves
-    def on_cached_read(self, asked: CachedRead) -> ApiResponse:
-        """Return a cached object, if the request can be answered without waiting."""
-        response = self._cached_reads.answer(asked) if self.ready else NOT_AT_ONCE
+    def on_cached_read(self, request: CachedRead) -> ApiResponse:
+        """Return a cached object, if the request can be answered without waiting.
+
+        This handler is synchronous, because starting a task costs more than the whole read. On the
+        response `NOT_AT_ONCE`, the client sends an ordinary `ApiRequest` instead.
+        """
+        response = self._cached_reads.answer(request) if self.ready else NOT_AT_ONCE
+        # `try_work` fails if the simulated CPU would delay the read noticeably.
         if response is NOT_AT_ONCE or self._process.try_work(costs.GET_CACHED, "cached gets"):
             return response
         return NOT_AT_ONCE
@@ -370,27 +425,28 @@ class ApiServer(Actor):
         await self._handlers.watch(request, out)
 
     @serves
-    async def on_check_path(self, asked: CheckPath) -> ApiResponse:
+    async def on_check_path(self, request: CheckPath) -> ApiResponse:
         """Return 200 if a user may access a non-resource path."""
         if not self.ready:
             problem = _starting_error()
             return ApiResponse(problem.code, encode(problem.status()))
-        return await self._handlers.check_path(asked)
+        return await self._handlers.check_path(request)
 
     @serves
-    def on_custom_definitions(self, _: CustomDefinitions) -> CustomDefinitionsResponse:
+    def on_custom_definitions(self, request: CustomDefinitions) -> CustomDefinitionsResponse:
         """Return the served CustomResourceDefinitions, unless the requester has them."""
-        state = self.custom.state
-        is_known = bool(state) and _.known == state
+        state = self.custom.state  # a string that changes whenever the served CRDs change
+        is_known = bool(state) and request.known == state
         return CustomDefinitionsResponse(() if is_known else self.custom.definitions(), state)
 
     @serves
     def on_extension_kinds(self, _: ExtensionKinds) -> ExtensionKindsResponse:
         """Return the resources that extension servers provide."""
-        known = self.aggregator
-        documents = {path: url for urls in known.documents.values() for path, url in urls.items()}
+        documents: dict[str, str] = {}  # the URLs of OpenAPI v3 documents, by path
+        for urls in self.aggregator.documents.values():
+            documents.update(urls)
         return ExtensionKindsResponse(
-            tuple(map(encode_value, known.kinds.values())), tuple(documents.items())
+            tuple(map(encode_value, self.aggregator.kinds.values())), tuple(documents.items())
         )
 
     @serves
@@ -400,10 +456,10 @@ class ApiServer(Actor):
         return ExtensionSpecsResponse(tuple((spec.group_version, spec.body) for spec in specs))
 
     @serves
-    async def on_extension_document(self, asked: ExtensionDocument) -> ApiResponse:
+    async def on_extension_document(self, request: ExtensionDocument) -> ApiResponse:
         """Return an OpenAPI v3 document of an extension server."""
         try:
-            return await self.aggregator.document(asked)
+            return await self.aggregator.document(request)
         except ApiError as problem:
             return ApiResponse(problem.code, encode(problem.status()))
 
@@ -411,7 +467,11 @@ class ApiServer(Actor):
     async def on_extension_request(
         self, request: ExtensionRequest, out: StreamWriter[ApiResponse]
     ) -> None:
-        """Pass an HTTP request on to its extension server, and the answer back."""
+        """Pass an HTTP request on to its extension server, and the answer back.
+
+        If no extension server has the group, the stream ends without an answer. The HTTP front end
+        then handles the request as any other.
+        """
         if self.ready and self.aggregator.serves(request.group, request.version):
             from kactors.apiserver.handlers.forward import forward
 
@@ -421,18 +481,18 @@ class ApiServer(Actor):
     async def on_health(self, _: Health) -> HealthResponse:
         """Return the health of the replica; an overloaded one answers late."""
         await self._process.work(costs.HEALTH, "health checks")
-        problems: dict[str, str] = {}
+        problems: dict[str, str] = {}  # by the name that the health check has in Kubernetes
         if not self.reflector.ready:
             problems["etcd"] = "the watch cache is not filled, or has lost touch with etcd"
         elif not self.ready:
             problems["poststarthook/rbac/bootstrap-roles"] = "the bootstrap policy is being written"
         watchers = sum(len(cache.watchers) for cache in self._caches.by_prefix.values())
         return HealthResponse(
-            not problems,
-            self.reflector.revision,
-            tuple(problems.values()),
-            watchers,
-            tuple(problems),
+            ready=not problems,
+            revision=self.reflector.revision,
+            problems=tuple(problems.values()),
+            watchers=watchers,
+            failed=tuple(problems),
         )
 
 
@@ -441,10 +501,11 @@ def _starting_error() -> ServiceUnavailable:
 
 
 def _build_authorizer(caches: Caches, minor: int) -> Authorizer:
+    """Return the Node and RBAC authorizers of Kubernetes 1.``minor``, which read the caches."""
     rbac = RbacCaches(
-        roles=caches.of(_RBAC, "roles"),
-        role_bindings=caches.of(_RBAC, "rolebindings"),
-        cluster_roles=caches.of(_RBAC, "clusterroles"),
-        cluster_role_bindings=caches.of(_RBAC, "clusterrolebindings"),
+        roles=caches.of(_RBAC_GROUP, "roles"),
+        role_bindings=caches.of(_RBAC_GROUP, "rolebindings"),
+        cluster_roles=caches.of(_RBAC_GROUP, "clusterroles"),
+        cluster_role_bindings=caches.of(_RBAC_GROUP, "clusterrolebindings"),
     )
     return Authorizer(NodeAuthorizer(NodeCaches.of(caches), minor), RbacAuthorizer(rbac))

@@ -1,4 +1,25 @@
-"""The HTTP front end: an actor that serves HTTP beside an apiserver."""
+"""The HTTP front end of an API server, through which kubectl and other real clients connect.
+
+The API server (`kactors.apiserver.server`) is an actor that understands only kactors' own messages.
+`HttpFront` is a second actor on the same host, which translates between HTTP and these messages.
+Authorization, admission and storage all happen in the API server.
+
+`HttpFront._handle_exchange` sends each request one of four ways:
+
+1. A plain read of one object is first tried as a `CachedRead`, which is the fast path.
+2. A request for a group that an *extension server* (the server of an APIService) provides is passed
+   through the API server to that server.
+3. Paths without a resource, such as discovery, OpenAPI and health, go to `OtherPaths`.
+4. Everything else becomes an `ApiWatch` or an `ApiRequest` in `HttpFront._on_resource`.
+
+For logs, exec, port forwarding and proxies, the API server only checks the request and says where
+the target is. The front end then connects the client to it (`Containers`, `KubeletFront`).
+
+An `Exchange` is one request together with its connection. A handler either returns a `Response`, or
+writes to the exchange itself and returns None, as watches do. The *form* of a response is the
+representation that the ``Accept`` header asks for, such as a Table or protobuf; `PLAIN` is the
+object itself in JSON.
+"""
 
 import traceback
 from collections.abc import Mapping, Sequence
@@ -22,6 +43,7 @@ from kactors.api.errors import (
 )
 from kactors.api.features import enabled
 from kactors.api.meta import name_of
+from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
 from kactors.api.releases import FIRST_WITH_WARNINGS
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch, Origin
@@ -65,22 +87,24 @@ from kactors.transport.streams import ByteStream, StreamError, accept_all, netwo
 from kactors.transport.streams.tls import OptionalTlsStream
 from kactors.wire import evolve
 
-_WRITES: Final = ("create", "update", "patch")
-_CHECKED: Final = ("create", "update")
+_WRITE_VERBS: Final = ("create", "update", "patch")
+#: The verbs whose body is an object, and not a patch.
+_WHOLE_OBJECT_VERBS: Final = ("create", "update")
 _APPLY: Final = "application/apply-patch+yaml"
 _OK: Final = 200
 #: Subresources whose objects must name the pod of their path.
-_NAMED: Final = {"binding": "Binding", "eviction": "Eviction"}
+_KINDS_NAMING_A_POD: Final = {"binding": "Binding", "eviction": "Eviction"}
 #: Subresources to which ``timeout`` and ``export`` do not apply.
-_LASTING: Final = frozenset((*CONNECTIONS, "proxy"))
-#: The prefix of annotations for simulated containers, which a client may have misspelt.
-_BEHAVIOUR: Final = PREFIX.encode()
-_UNKNOWN: Final = encode(UnknownPath().status())
-#: Maximum length of a user agent in the audit log, as upstream's.
+_LONG_RUNNING: Final = frozenset((*CONNECTIONS, "proxy"))
+#: The prefix of kactors' annotations, which describe the behaviour of simulated containers.
+_ANNOTATION_PREFIX: Final = PREFIX.encode()
+_UNKNOWN_PATH_BODY: Final = encode(UnknownPath().status())
+#: The maximum lengths of two headers in the audit log.
 _AGENT_MAX: Final = 1024
 _AUDIT_ID_MAX: Final = 64
+#: The maximum length of a field manager's name.
 _MANAGER_BYTES_MAX: Final = 128
-_OWN_VERSIONS: Final = frozenset((kind.group, kind.version) for kind in REGISTRY.served())
+_BUILT_IN_VERSIONS: Final = frozenset((kind.group, kind.version) for kind in REGISTRY.served())
 
 
 class HttpFront(Actor):
@@ -92,11 +116,11 @@ class HttpFront(Actor):
 
     async def on_start(self) -> None:
         """Start to listen."""
-        self._custom = CustomKinds(self, self.config)
-        self._others = OtherPaths(self, self.config, self._custom)
+        self._custom_kinds = CustomKinds(self, self.config)
+        self._other_paths = OtherPaths(self, self.config, self._custom_kinds)
         self._containers = Containers(self)
         self._kubelets = KubeletFront(self._containers)
-        self._shared = SharedWatches(self, self.config.apiserver)
+        self._shared_watches = SharedWatches(self, self.config.apiserver)
         config = self.config
         network = network_of(self.host)
         self.listener = await network.listen(config.port, host=config.address, tls=config.tls)
@@ -135,8 +159,8 @@ class HttpFront(Actor):
             if response is None:
                 return None
             return await compressed(exchange.request, pretty(exchange.request, response))
-        except Exception as group:  # noqa: BLE001 - see above
-            problem = ungrouped(group)
+        except Exception as group:  # noqa: BLE001 - one request must not end the others
+            problem = ungrouped(group)  # Errors of child tasks arrive in an exception group.
             if isinstance(problem, StreamError):
                 raise problem from None  # the client has gone
             request = exchange.request
@@ -153,62 +177,82 @@ class HttpFront(Actor):
     async def _handle_exchange(self, exchange: Exchange) -> Response | None:
         request = exchange.request
         try:
-            certified = self._identities.token_of(exchange.stream.certificate)
+            # The API server authenticates only tokens. So a client certificate is exchanged for a
+            # token, and the configuration may name a token for each client host.
+            default_token = self._identities.token_of(exchange.stream.certificate)
             if self.config.tokens and not request.header(b"authorization"):
                 host = exchange.stream.peer.rpartition(":")[0]
-                certified = certified or self.config.tokens.get(host, "")
-            info = request_info(request, certified)
+                if not default_token:
+                    default_token = self.config.tokens.get(host, "")
+            info = request_info(request, default_token)
             if request.upgrade:
+                # A WebSocket client may send its token in a header, which must not be passed on.
                 exchange.request = without_token(request)
             if info.read is not None:
-                answer = await self._read(info.read)
+                answer = await self._read_cached(info.read)
+                # Every other result, including errors, is left to the ordinary path below.
                 if answer.code == _OK and form_of(info.accept) is PLAIN:
                     return stored_object(answer.body, answer.revision)
-            place, resource = info.place, None
-            if place is not None:
-                resource = await self._custom.find(place.group, place.version, place.resource)
-            if resource is None and (forwarded := self._for_extension(exchange, info)) is not None:
+            target = info.place  # the resource and the name in the path; None for other paths
+            resource = None  # stays None unless the resource is built in or has a CRD
+            if target is not None:
+                resource = await self._custom_kinds.find(
+                    target.group, target.version, target.resource
+                )
+            if (
+                resource is None
+                and (forwarded := self._extension_request(exchange, info)) is not None
+            ):
                 async with self.open_stream(self.config.apiserver, forwarded) as parts:
+                    # The first part has the status and the headers. It has a body only if the API
+                    # server itself refuses. Without any part, there is no such extension server.
                     async for head in parts:
                         if head.body:
-                            return _refused(head, info.accept)
+                            return _extension_refusal(head, info.accept)
                         return await relay(exchange, head, parts)
-            if place is None:
-                return await self._others.handle(request, info.segments, info.token)
-            return await self._on_resource(exchange, place, resource, info)
+            if target is None:
+                return await self._other_paths.handle(request, info.segments, info.token)
+            return await self._on_resource(exchange, target, resource, info)
         except ApiError as problem:
             return refusal(problem, request.header(b"accept"))
         except RequestError as problem:
             return refusal(_unanswered(problem), request.header(b"accept"))
 
-    def _for_extension(self, exchange: Exchange, info: RequestInfo) -> ExtensionRequest | None:
+    def _extension_request(self, exchange: Exchange, info: RequestInfo) -> ExtensionRequest | None:
         """Return a request for an extension server; None if the apiserver has to answer.
 
         Watches over WebSockets and bodies that are too large are left to it, too.
         """
-        request, place, path = exchange.request, info.place, exchange.request.target.split("?")[0]
+        request, target = exchange.request, info.place
+        path = request.target.split("?")[0]
+        # The paths of extension servers begin with /apis/GROUP/VERSION.
         if info.segments[0] != "apis" or len(info.segments) < 3 or request.too_large:
             return None
         group, version = info.segments[1:3]
-        if (group, version) in _OWN_VERSIONS:
+        if (group, version) in _BUILT_IN_VERSIONS:
             return None
-        asked: ApiRequest | CheckPath
-        if place is None:
-            asked = CheckPath(unquote(path), request.method.lower())
+        message: ApiRequest | CheckPath  # describes the request for authorization
+        if target is None:
+            message = CheckPath(unquote(path), request.method.lower())
         else:
-            verb = place.verb("GET" if request.method == "HEAD" else request.method)
-            verb = "watch" if verb == "list" and is_true(info.query, "watch") else verb
+            verb = target.verb("GET" if request.method == "HEAD" else request.method)
+            if verb == "list" and is_true(info.query, "watch"):
+                verb = "watch"
             if verb == "watch" and request.upgrade:
                 return None
-            names = place.resource, place.namespace, place.name, place.subresource
-            asked = ApiRequest(verb, group, version, *names, dict(info.query))
-        identity = {"token": info.token, "impersonation": info.impersonation}
-        asked = evolve(asked, origin=self._origin(exchange), **identity)
+            names = target.resource, target.namespace, target.name, target.subresource
+            message = ApiRequest(verb, group, version, *names, dict(info.query))
+        message = evolve(
+            message,
+            origin=self._origin(exchange),
+            token=info.token,
+            impersonation=info.impersonation,
+        )
         headers = forwarded_headers(exchange, path)
         return ExtensionRequest(
             group,
             version,
-            asked,
+            message,
             request.method,
             request.target,
             headers,
@@ -216,8 +260,12 @@ class HttpFront(Actor):
             request.upgrade,
         )
 
-    async def _read(self, read: CachedRead) -> ApiResponse:
-        """Request a cached object; an apiserver on the same host answers without a wait."""
+    async def _read_cached(self, read: CachedRead) -> ApiResponse:
+        """Request a cached object, and wait only if necessary.
+
+        An API server on the same host usually calls back before `request_later` returns. Reads are
+        frequent, so this avoids the task switch of an ordinary `request`.
+        """
         answers: list[ApiResponse | Exception] = []
         waiting: Waiter[None] | None = None
 
@@ -227,13 +275,13 @@ class HttpFront(Actor):
             if waiting is not None:
                 waiting.wake(None)
 
-        number = self.request_later(self.config.apiserver, read, take)
+        request_id = self.request_later(self.config.apiserver, read, take)
         if not answers:
             waiting = waiter()
             try:
                 await waiting.wait_for(self.config.request_seconds, None)
             finally:
-                self.withdraw(number)
+                self.withdraw(request_id)
         if not answers:
             raise Timeout("request did not complete within the allotted timeout")
         answer = answers[0]
@@ -244,17 +292,26 @@ class HttpFront(Actor):
     async def _on_resource(
         self, exchange: Exchange, target: ResourcePath, resource: Resource | None, info: RequestInfo
     ) -> Response | None:
+        """Translate a request for a resource into a message, and the answer into a response.
+
+        Args:
+            resource: the description of the resource; None if it is unknown here. The request is
+                sent all the same, because the API server decides between 401, 403 and 404.
+        """
         request, query = exchange.request, dict(info.query)
         verb = _verb_of(target, request)
         wall_ns = self.host.clock.wall_ns
-        connecting = connect_options(target, request)
+        # None unless the client wants a connection, as for exec, attach or a proxy.
+        connection_options = connect_options(target, request)
         form = form_of(
-            info.accept if connecting is None else "",  # the other end chooses its media type
+            info.accept
+            if connection_options is None
+            else "",  # the other end chooses its media type
             tables=has_table(target, resource),
             many=not target.name,
-            protobuf=resource is None or resource.structure is None,
+            protobuf=resource is None or resource.structure is None,  # not for custom resources
         )
-        wanted = AnswerOptions(resource, form, query, wall_ns(), status_form(info.accept))
+        options = AnswerOptions(resource, form, query, wall_ns(), status_form(info.accept))
         if verb == "watch" or (verb == "list" and is_true(query, "watch")):
             if target.name:  # an older form, /api/v1/watch/nodes/n1
                 query["fieldSelector"] = f"metadata.name={target.name}"
@@ -269,26 +326,25 @@ class HttpFront(Actor):
                 confirm=True,
                 origin=self._origin(exchange),
             )
-            return await self._watch(exchange, watch, wanted)
+            return await self._watch(exchange, watch, options)
         # An apply gets no default manager: it must name one, or is refused.
         media_type = media_type_of(request)
-        if verb in _WRITES and media_type != _APPLY and not query.get("fieldManager"):
+        if verb in _WRITE_VERBS and media_type != _APPLY and not query.get("fieldManager"):
             query["fieldManager"] = _manager_of(request)
-        whole = verb in _CHECKED and not target.subresource
+        whole = verb in _WHOLE_OBJECT_VERBS and not target.subresource
         repeated: list[tuple[int, str]] = []
-        body = (
-            _body(request, resource, repeated, self.config.minor, whole=whole)
-            if connecting is None
-            else encode_value(connecting)
-        )
-        _check(target, verb, query, body)
-        warnings = _repeated_keys(repeated, query, request, self.config.minor)
-        if verb in _CHECKED and resource is not None and connecting is None:
-            ambiguous = ambiguous_body(request, resource)
+        if connection_options is None:
+            body = _body(request, resource, repeated, self.config.minor, whole=whole)
+        else:
+            body = encode_value(connection_options)
+        _reject_early(target, verb, query, body)
+        warnings = _duplicate_key_warnings(repeated, query, request, self.config.minor)
+        if verb in _WHOLE_OBJECT_VERBS and resource is not None and connection_options is None:
+            ambiguous = ambiguous_body(request, resource)  # None without duplicate fields
             if ambiguous is not None:
-                warnings = _resolved(ambiguous, resource, query)
+                warnings = _duplicate_field_warnings(ambiguous, resource, query)
                 body = encode_value(ambiguous.value)
-        asked = ApiRequest(
+        message = ApiRequest(
             verb,
             target.group,
             target.version,
@@ -304,54 +360,70 @@ class HttpFront(Actor):
             self._origin(exchange),
         )
         seconds = self.config.request_seconds
-        if target.subresource not in _LASTING:
-            seconds = _seconds_of(query, seconds)
-        answer = await self._request_apiserver(asked, seconds)
-        if verb in _WRITES and _BEHAVIOUR in answer.body:
+        if target.subresource not in _LONG_RUNNING:
+            seconds = _timeout_of(query, seconds)
+        answer = await self._request_apiserver(message, seconds)
+        # Warn of mistakes in kactors' annotations. Searching the bytes avoids decoding most bodies.
+        if verb in _WRITE_VERBS and _ANNOTATION_PREFIX in answer.body:
             warnings += [text for _, text in annotation_problems(decode(answer.body))]
         if warnings or answer.warnings:
+            # Old releases of Kubernetes send no warnings of their own.
             sent = answer.warnings if self.config.minor >= FIRST_WITH_WARNINGS else ()
             answer = evolve(answer, warnings=(*warnings, *sent))
         # The apiserver splits a long list to bound its messages, but this client asked for no
         # pages.
         if verb == "list" and answer.continue_token and int(query.get("limit") or 0) <= 0:
-            answer = await self._whole_list(asked, answer)
-        if target.subresource in CONNECTIONS and target.resource == "pods" and answer.code == _OK:
-            return await self._containers.serve(exchange, target.subresource, decode(answer.body))
-        if target.subresource == "proxy" and connecting is not None and answer.code == _OK:
-            located = decode(answer.body)
-            if target.resource == "nodes":
-                path = path_behind(request.target)
-                return await self._kubelets.serve(exchange, located["node"], path)
-            return await self._containers.proxied(exchange, located)
-        return await self._response(target, answer, wanted)
+            answer = await self._whole_list(message, answer)
+        is_for_container = target.subresource in CONNECTIONS and target.resource == "pods"
+        is_proxy = target.subresource == "proxy" and connection_options is not None
+        if (is_for_container or is_proxy) and answer.code == _OK:
+            return await self._connect(exchange, target, decode(answer.body))
+        return await self._response(target, answer, options)
+
+    async def _connect(
+        self, exchange: Exchange, target: ResourcePath, location: Object
+    ) -> Response | None:
+        """Connect a client to a container, a kubelet or a port, once the API server has agreed.
+
+        Args:
+            location: the API server's answer, which says where the other end is.
+        """
+        if target.subresource != "proxy":
+            return await self._containers.serve(exchange, target.subresource, location)
+        if target.resource == "nodes":
+            path = path_behind(exchange.request.target)
+            return await self._kubelets.serve(exchange, location["node"], path)
+        return await self._containers.proxied(exchange, location)
 
     async def _response(
-        self, target: ResourcePath, answer: ApiResponse, wanted: AnswerOptions
+        self, target: ResourcePath, answer: ApiResponse, options: AnswerOptions
     ) -> Response:
         """Convert an apiserver's response to an HTTP response."""
-        if answer.body == _UNKNOWN and target.group not in BUILT_IN:
+        if answer.body == _UNKNOWN_PATH_BODY and target.group not in BUILT_IN:
             return not_found()  # as upstream answers where no handler is
-        if wanted.resource is None and answer.code == _OK:  # its definition has come meanwhile
-            resource = await self._custom.find(target.group, target.version, target.resource)
-            wanted = attrs.evolve(wanted, resource=resource)
-        return response_of(answer, wanted)
+        if options.resource is None and answer.code == _OK:  # Its CRD was created meanwhile.
+            resource = await self._custom_kinds.find(target.group, target.version, target.resource)
+            options = attrs.evolve(options, resource=resource)
+        return response_of(answer, options)
 
     async def _watch(
-        self, exchange: Exchange, watch: ApiWatch, wanted: AnswerOptions
+        self, exchange: Exchange, watch: ApiWatch, options: AnswerOptions
     ) -> Response | None:
         """Serve a watch request, from a shared watch where possible."""
         wall_ns, request = self.host.clock.wall_ns, exchange.request
-        alone = wanted.form is not PLAIN or wanted.resource is None or request.upgrade
-        if alone or not request.chunks:
+        # Clients can share encoded events only if they get plain JSON in a chunked response.
+        is_special = options.form is not PLAIN or options.resource is None or request.upgrade
+        if is_special or not request.chunks:
             async with self.open_stream(self.config.apiserver, watch) as events:
-                return await serve_watch(exchange, events, wanted, wall_ns)
-        with self._shared.join(watch) as shared:
+                return await serve_watch(exchange, events, options, wall_ns)
+        with self._shared_watches.join(watch) as shared:
             if shared is not None and not await shared.accepted():
                 shared = None
-            watch = watch if shared is None else evolve(watch, shared=True)
+            if shared is not None:
+                watch = evolve(watch, shared=True)
+            # Each client still has its own watch, for authorization, its timeout and auditing.
             async with self.open_stream(self.config.apiserver, watch) as events:
-                return await serve_watch(exchange, events, wanted, wall_ns, shared)
+                return await serve_watch(exchange, events, options, wall_ns, shared)
 
     def _origin(self, exchange: Exchange) -> Origin | None:
         """Return the client's address and user agent, if the configuration asks for them."""
@@ -365,20 +437,22 @@ class HttpFront(Actor):
             request.header(b"audit-id")[:_AUDIT_ID_MAX],
         )
 
-    async def _request_apiserver(self, asked: ApiRequest, seconds: float) -> ApiResponse:
-        return await self.request(self.config.apiserver, asked, timeout=seconds)
+    async def _request_apiserver(self, message: ApiRequest, seconds: float) -> ApiResponse:
+        return await self.request(self.config.apiserver, message, timeout=seconds)
 
-    async def _whole_list(self, asked: ApiRequest, first: ApiResponse) -> ApiResponse:
+    async def _whole_list(self, message: ApiRequest, first: ApiResponse) -> ApiResponse:
         """Request the remaining pages of a list, and return it as a whole.
 
         Clients that set no ``limit`` do not expect pages.
         """
         items, page = list(first.items), first
-        selectors = {name: text for name, text in asked.query.items() if name.endswith("Selector")}
+        selectors = {
+            name: text for name, text in message.query.items() if name.endswith("Selector")
+        }
         while page.continue_token:
             query = {**selectors, "continue": page.continue_token}
             page = await self._request_apiserver(
-                evolve(asked, query=query), self.config.request_seconds
+                evolve(message, query=query), self.config.request_seconds
             )
             if page.code != _OK:
                 return page
@@ -386,7 +460,7 @@ class HttpFront(Actor):
         return ApiResponse(_OK, revision=first.revision, items=tuple(items))
 
 
-def _refused(answer: ApiResponse, accept: str) -> Response:
+def _extension_refusal(answer: ApiResponse, accept: str) -> Response:
     """Return the apiserver's own answer to a request for an extension server."""
     if answer.code == ServiceUnavailable.code:
         return Response(answer.code, f"{decode(answer.body)['message']}\n".encode(), TEXT)
@@ -400,7 +474,7 @@ def _verb_of(target: ResourcePath, request: Request) -> str:
     return target.verb(request.method)
 
 
-def _check(target: ResourcePath, verb: str, query: Mapping[str, str], body: bytes) -> None:
+def _reject_early(target: ResourcePath, verb: str, query: Mapping[str, str], body: bytes) -> None:
     """Refuse requests that upstream rejects early.
 
     These are reads with the removed parameter ``export``, and Evictions or Bindings whose name
@@ -412,18 +486,18 @@ def _check(target: ResourcePath, verb: str, query: Mapping[str, str], body: byte
         verb == "get"
         and "export" in query
         and is_true(query, "export")
-        and target.subresource not in _LASTING
+        and target.subresource not in _LONG_RUNNING
     ):
         raise BadRequest("the export parameter, deprecated since v1.14, is no longer supported")
-    if verb == "create" and target.subresource in _NAMED:
+    if verb == "create" and target.subresource in _KINDS_NAMING_A_POD:
         sent = decode_request(body) if body else {}
         if not isinstance(sent.get("metadata"), dict) or name_of(sent) != target.name:
-            kind = _NAMED[target.subresource]
+            kind = _KINDS_NAMING_A_POD[target.subresource]
             raise BadRequest(f"name in URL does not match name in {kind} object")
 
 
-def _seconds_of(query: Mapping[str, str], most: float) -> float:
-    """Return the timeout of a request: that of its query if it is shorter than ``most``.
+def _timeout_of(query: Mapping[str, str], maximum: float) -> float:
+    """Return the timeout of a request: that of its query if it is shorter than ``maximum``.
 
     Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/filters/request_deadline.go``.
 
@@ -431,16 +505,16 @@ def _seconds_of(query: Mapping[str, str], most: float) -> float:
         BadRequest: the parameter is not a duration.
     """
     if not (text := query.get("timeout")):
-        return most
+        return maximum
     try:
         wanted = parse_duration(text) / 1e9
     except MalformedDuration as problem:
         reason = "invalid timeout specified in the request URL"
         raise BadRequest(f"{reason} - {problem}") from problem
-    return wanted if 0 < wanted < most else most
+    return wanted if 0 < wanted < maximum else maximum
 
 
-def _repeated_keys(
+def _duplicate_key_warnings(
     repeated: Sequence[tuple[int, str]], query: Mapping[str, str], request: Request, minor: int
 ) -> list[str]:
     """Return warnings for duplicate keys in a YAML body.
@@ -478,22 +552,25 @@ def _body(
         request: the HTTP request.
         resource: the requested resource; None if it is unknown. Its body is left empty if it
             cannot be parsed.
-        repeated, minor: see `body_of`.
+        repeated: a list to which each duplicate key of a YAML body is appended, with its line.
+        minor: the minor version of Kubernetes.
         whole: whether the body must be a complete object of the resource's kind.
     """
-    is_known = whole and resource is not None and resource.structure is None
+    expected_kind = ""
+    if whole and resource is not None and resource.structure is None:  # a built-in kind
+        expected_kind = resource.kind
     try:
-        return body_of(
-            request, resource.kind if is_known and resource is not None else "", repeated, minor
-        )
+        return body_of(request, expected_kind, repeated, minor)
     except ApiError:
         if resource is not None or request.too_large:
             raise
         return b""  # the answer is that there is no such resource
 
 
-def _resolved(ambiguous: Ambiguous, resource: Resource, query: dict[str, str]) -> list[str]:
-    """Return warnings for duplicate fields in a body.
+def _duplicate_field_warnings(
+    ambiguous: Ambiguous, resource: Resource, query: dict[str, str]
+) -> list[str]:
+    """Return warnings for duplicate fields in a body; ``query`` may be changed.
 
     Raises:
         BadRequest: the request forbids them by ``fieldValidation``.
@@ -506,7 +583,8 @@ def _resolved(ambiguous: Ambiguous, resource: Resource, query: dict[str, str]) -
             f'{resource.kind} in version "{resource.version}" cannot be handled as a '
             f"{resource.kind}: strict decoding error: {', '.join(ambiguous.faults)}"
         )
-    query["fieldValidation"] = "Ignore"  # unknown fields are among these warnings
+    # These warnings include the unknown fields, which the API server must not report again.
+    query["fieldValidation"] = "Ignore"
     return list(ambiguous.faults)
 
 

@@ -1,4 +1,27 @@
-"""Creation and update of objects of any kind.
+"""Creation and update of objects of any kind; the place to begin in this package.
+
+The API server's handlers authorize a request, describe it in a `Write` (the user, the resource, the
+name and the options), and call `ObjectStore.create` or `ObjectStore.update`. Both follow the order
+of Kubernetes: defaults, managed fields, mutating admission, validation by the *strategy* of the
+kind, validating admission, and finally one transaction in etcd. Deletion is in
+`kactors.apiserver.registry.deletion`.
+
+No lock protects an object. The transaction is a *swap* (compare-and-swap), which succeeds only if
+the key still has the revision that was read. After a failed swap, an update starts again from the
+newer object, so its steps may run several times.
+
+Some writes change further keys in the same transaction. These changes are called *claims*, and are
+unrelated to PVCs. There are two sorts:
+
+* A kind's `KindHooks` may take and release keys that must be unique. A Service has one for each of
+  its addresses and node ports.
+* An object that counts against ResourceQuotas rewrites their usage.
+
+A write without claims can also be *planned*: `ObjectStore.plan` and `ObjectStore.plan_update` do
+everything except the swap, so that the caller can store many objects in one transaction.
+
+A custom resource (one whose ``resource.structure`` is set) may be stored in another version than
+the one requested, and converting it may need a webhook.
 
 Source: ``staging/src/k8s.io/apiserver/pkg/registry/generic/registry/store.go`` of Kubernetes.
 """
@@ -58,24 +81,28 @@ from kactors.runtime import Lock, move_on_at
 if TYPE_CHECKING:
     from kactors.apiserver.converter import Converter
 
-#: Tries to find a free name; upstream's ``maxNameGenerationCreateAttempts``.
+#: The number of generated names that are tried; upstream's ``maxNameGenerationCreateAttempts``.
 _NAME_ATTEMPTS: Final = 8
 #: etcd's default request limit, minus the overhead of a transaction.
 OBJECT_BYTES_MAX: Final = 1_500_000
 
-_SENSELESS_MANAGERS: Final = (
+_INVALID_MANAGED_FIELDS: Final = (
     ".metadata.managedFields was in an invalid state after admission; this could be caused by an "
     "outdated mutating admission controller; please fix your requests: {}"
 )
 
 _NO_HOOKS: Final = KindHooks()
-#: The result of a creation whose own keys were free, but whose quota had changed.
-_OVERTAKEN: Final = Swapped(0)
+#: A failed swap with no existing object and no taken key. For a creation, the only remaining cause
+#: is that another write has changed a ResourceQuota.
+_QUOTA_CONFLICT: Final = Swapped(0)
 
 T = TypeVar("T")
 
 Change = Callable[[Object | None], Object]
-"""Makes the new object, which is the caller's own, of the present one; that is None if none is."""
+"""Returns the new object, given the current one or None if there is none.
+
+The result must not be shared with other code, because the store modifies it.
+"""
 
 
 class ObjectStore:
@@ -106,7 +133,7 @@ class ObjectStore:
         self._escalation = escalation
         self._hooks = hooks
         self._quotas = Quotas(backend, limited)
-        self._quota_turns: dict[str, Lock] = {}
+        self._quota_locks: dict[str, Lock] = {}  # by namespace, while they are in use
         self._manage_fields = manage_fields
 
     def field_manager(self, write: Write) -> FieldManager:
@@ -124,20 +151,23 @@ class ObjectStore:
             ),
         )
 
-    def _converter(self, form: Resource, conversion: Conversion) -> "Converter":
+    def _converter(self, resource: Resource, conversion: Conversion) -> "Converter":
         from kactors.apiserver.converter import Converter
 
-        return Converter(form, conversion, self.backend.uid, self.backend.resolve_service)
+        return Converter(resource, conversion, self.backend.uid, self.backend.resolve_service)
 
     async def from_storage(self, write: Write, obj: Object) -> Object:
         """Return a stored object as a write sees it, which differs only for custom objects."""
-        form = write.resource
-        if form.conversion is None:
-            return to_served(form, obj)
-        return (await self._converter(form, form.conversion).from_stored([obj]))[0]
+        resource = write.resource
+        if resource.conversion is None:
+            return to_served(resource, obj)
+        return (await self._converter(resource, resource.conversion).from_stored([obj]))[0]
 
-    async def _converting(self, write: Write, work: Callable[[], T]) -> T:
-        """Call ``work``, and repeat it after converting the objects that it requires by webhooks.
+    async def _with_conversions(self, write: Write, work: Callable[[], T]) -> T:
+        """Call ``work``, and repeat it after each conversion that it needs from a webhook.
+
+        ``work`` is synchronous and cannot call a webhook itself. It raises `NotConverted` instead,
+        and finds the result in ``write.converted`` when it is called again.
 
         Raises:
             InternalError: a conversion webhook failed.
@@ -153,7 +183,7 @@ class ObjectStore:
     async def _record_managers(self, write: Write, new: Object, old: Object | None) -> None:
         """Update an object's managed fields; most objects of controllers have none."""
         if write.is_apply or write.subresource == "scale":
-            return  # they have been seen to
+            return  # The handlers of these requests have updated the managed fields already.
         if old is None:
             managed = bool(write.manager) or self._manage_fields
         else:
@@ -161,8 +191,9 @@ class ObjectStore:
         if managed or "managedFields" in new["metadata"]:
             manager = self.field_manager(write)
             try:
-                await self._converting(write, partial(manager.update, new, old))
-            except ApiError:  # as upstream: the write is more important than its managers
+                await self._with_conversions(write, partial(manager.update, new, old))
+            except ApiError:
+                # As in Kubernetes, the write goes on, with the old managed fields or with none.
                 keeps = enabled("KeepManagersOnFailure", write.resource.minor)
                 before = old["metadata"] if old and keeps else {}
                 take_field(new["metadata"], before, "managedFields")
@@ -172,7 +203,7 @@ class ObjectStore:
 
         Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/handlers/fieldmanager/admission.go``.
         """
-        assert request.object is not None, "it is to be written"
+        assert request.object is not None, "a creation or an update has an object"
         before = request.object["metadata"].get("managedFields")
         await self.admission.admit(request)
         meta = request.object["metadata"]
@@ -185,7 +216,7 @@ class ObjectStore:
             meta.pop("managedFields")
             if before:
                 meta["managedFields"] = before
-            write.warnings.append(_SENSELESS_MANAGERS.format(problem))
+            write.warnings.append(_INVALID_MANAGED_FIELDS.format(problem))
 
     # Creating ---------------------------------------------------------------------------------
 
@@ -196,67 +227,70 @@ class ObjectStore:
             AlreadyExists: an object with this name exists.
             Invalid, Forbidden, BadRequest: validation or admission refuses the object.
         """
-        # Noted now and refused later, so that errors of admission and validation come first, as
-        # upstream.
-        version = resource_version_of(obj)
-        request, generated = await self._prepare_new(write, obj)
+        # A new object must not have a resourceVersion. That is checked later, because Kubernetes
+        # reports errors of admission and validation first.
+        sent_version = resource_version_of(obj)
+        request, name_is_generated = await self._prepare_new(write, obj)
         write.name = name_of(obj)
         lease = await self._lease(write)
         # Generated names collide from some thousand objects on, and clients do not expect that
         # (https://github.com/kubernetes/kubernetes/issues/115489).
-        names = _NAME_ATTEMPTS if generated else 1
+        names_left = _NAME_ATTEMPTS if name_is_generated else 1
         while True:
             complete = await self._complete(write, request, obj)
             body = _encode(write, complete)
-            check_unversioned(version)
+            check_unversioned(sent_version)
             claims = await self._claims(write, None, body)
-            done = await self.backend.storage.swap(
+            swapped = await self.backend.storage.swap(
                 write.key, 0, body, lease=lease, claims=claims, dry_run=write.dry_run
             )
-            if claims.rewrite and done == _OVERTAKEN:
-                done = await self._create_in_turn(write, body, lease)
-            if done.revision:
-                hand_over(complete, body)
-                return Written(body, 0 if write.dry_run else done.revision, created=True)
-            if done.current is not None:
-                names -= 1
-                if not names:
-                    raise _already_exists(write, done.current)
+            if claims.rewrite and swapped == _QUOTA_CONFLICT:
+                swapped = await self._create_under_quota_lock(write, body, lease)
+            if swapped.revision:  # success
+                hand_over(complete, body)  # saves the watch cache from decoding the body again
+                return Written(body, 0 if write.dry_run else swapped.revision, created=True)
+            if swapped.current is not None:  # The name is taken.
+                names_left -= 1
+                if not names_left:
+                    raise _already_exists(write, swapped.current)
                 request.name = write.name = obj["metadata"]["name"] = generate_name(
                     obj["metadata"]["generateName"], self.backend.chance.below
                 )
-            write.taken.update(dict.fromkeys(done.taken))
+            # The next attempt avoids the addresses and ports that turned out to be taken.
+            write.taken.update(dict.fromkeys(swapped.taken))
             write.retried = True
 
-    async def _create_in_turn(self, write: Write, body: bytes, lease: int) -> Swapped:
-        """Store an admitted object after the others that compete for its namespace's quotas.
+    async def _create_under_quota_lock(self, write: Write, body: bytes, lease: int) -> Swapped:
+        """Store an admitted object after a conflict about a quota, one object at a time.
 
-        Only one of them can win at a time, so retrying all at once would have a quadratic cost.
+        Of the writes that compete for a quota only one can win, so retrying all at once would have
+        a quadratic cost.
         """
-        turn = self._quota_turns.setdefault(write.namespace, Lock())
+        lock = self._quota_locks.setdefault(write.namespace, Lock())
         with move_on_at(write.ends_at) as waiting:
-            await turn.acquire()
+            await lock.acquire()
         if waiting.cancelled_caught:
             raise InternalError("resource quota evaluation timed out")
         try:
-            write.retried, done = True, _OVERTAKEN
-            while done == _OVERTAKEN:
+            write.retried = True
+            swapped = _QUOTA_CONFLICT
+            while swapped == _QUOTA_CONFLICT:
                 claims = await self._claims(write, None, body)
-                done = await self.backend.storage.swap(
+                swapped = await self.backend.storage.swap(
                     write.key, 0, body, lease=lease, claims=claims, dry_run=write.dry_run
                 )
-            return done
+            return swapped
         finally:
-            turn.release()
-            if not turn.locked():
-                self._quota_turns.pop(write.namespace, None)
+            lock.release()
+            if not lock.locked():
+                self._quota_locks.pop(write.namespace, None)
 
     async def plan(self, write: Write, obj: Object) -> Planned | None:
         """Return the write that `create` would make; ``None`` if it involves other keys.
 
         Raises: as `create`.
         """
-        if not self._writes_alone(write):
+        if not self._has_no_claims(write):
             return None
         version = resource_version_of(obj)
         request, _ = await self._prepare_new(write, obj)
@@ -271,20 +305,24 @@ class ObjectStore:
         Raises: as ``attempt``.
         """
         current = self._cached(write)
-        if current is None or not self._writes_alone(write):
+        if current is None or not self._has_no_claims(write):
             return None
         outcome = await attempt(current)
         if outcome.body is None:
             return None
         return Planned(write.key, current.revision, outcome.body, outcome.lease)
 
-    def _writes_alone(self, write: Write) -> bool:
+    def _has_no_claims(self, write: Write) -> bool:
         """Return whether a write changes no other keys than that of its object."""
-        counted = self._quotas.count(write.resource, write.namespace)
-        return not (counted or write.dry_run or self._hooks_of(write).has_claims)
+        has_quota = self._quotas.count(write.resource, write.namespace)
+        return not (has_quota or write.dry_run or self._hooks_of(write).has_claims)
 
     async def _prepare_new(self, write: Write, obj: Object) -> tuple[AdmissionRequest, bool]:
-        """Prepare a new object by its kind's strategy; return whether its name was generated."""
+        """Default, mutate, name and validate a new object in place.
+
+        Returns:
+            The request for validating admission, and whether the name was generated.
+        """
         resource, backend = write.resource, self.backend
         fill_namespace(resource, obj, write.namespace)
         resource.strategy.default(obj)
@@ -294,6 +332,7 @@ class ObjectStore:
         await self._admit(write, request)
         write.drop_repeated_owners(obj, admitted=True)
         await self._escalation.check(write, obj, None)
+        # The built-in RBAC objects need no validation, unless admission has changed them.
         is_valid = obj == write.known_valid
         # After mutating admission, as upstream: a webhook sees no generated name, and may still
         # change the prefix.
@@ -309,17 +348,19 @@ class ObjectStore:
         return request, generated
 
     async def _complete(self, write: Write, request: AdmissionRequest, new: Object) -> Object:
-        """Admit a prepared object, allocate what it needs, and return it as it is stored."""
+        """Allocate addresses and ports, run validating admission, and return the stored form."""
         hooks = self._hooks_of(write)
         if hooks.has_claims and not write.subresource:
-            new = deep_copy(new)  # what it is given now may have to be something else next time
+            # The allocation may fail, so the next attempt must start from the original object.
+            new = deep_copy(new)
             hooks.complete(write, new, request.old)
         request.object = new
         await self.admission.validate(request)
-        form = write.resource
-        if form.conversion is None or (request.old and may_go(new, request.old)):
+        resource = write.resource
+        # An object that this update deletes is not stored, and so needs no conversion.
+        if resource.conversion is None or (request.old and may_go(new, request.old)):
             return new
-        return await self._converter(form, form.conversion).to_stored(new)
+        return await self._converter(resource, resource.conversion).to_stored(new)
 
     def _hooks_of(self, write: Write) -> KindHooks:
         """Return the additional behaviour of the object's kind."""
@@ -328,13 +369,13 @@ class ObjectStore:
     async def _claims(self, write: Write, before: bytes | None, after: bytes | None) -> Claims:
         """Return the additional keys to create and delete when an object changes."""
         hooks = self._hooks_of(write)
-        counted = self._quotas.count(write.resource, write.namespace)
-        if not (hooks.has_claims or counted):
+        has_quota = self._quotas.count(write.resource, write.namespace)
+        if not (hooks.has_claims or has_quota):
             return NO_CLAIMS
         old = None if before is None else decode(before)
         new = None if after is None else decode(after)
         claims = hooks.claims(write, old, new)
-        if counted:
+        if has_quota:
             change = QuotaChange(write.resource, write.namespace, old, new, write.subresource)
             quotas = await self._quotas.charge(change, again=write.retried)
             if quotas:
@@ -375,16 +416,18 @@ class ObjectStore:
                 if check_create is None or not may_create:
                     raise write.not_found()
                 check_create()
-                new = await self._converting(write, partial(change, None))
+                new = await self._with_conversions(write, partial(change, None))
                 self._check_identity(write, new)
                 check_uid(write, new, {})
                 request, _ = await self._prepare_new(write, new)
                 body = _encode(write, await self._complete(write, request, new))
                 return WriteDecision(body, lease=await self._lease(write))
             old = stored = decode(current.body, current.revision)
+            # The change applies to the requested version of a custom resource. Whether anything has
+            # changed is decided in the stored version.
             if write.resource.structure is not None:
                 old = await self.from_storage(write, stored)
-            new = await self._converting(write, partial(change, old))
+            new = await self._with_conversions(write, partial(change, old))
             new = await self._prepare_update(write, new, old)
             return await self.outcome(write, new, stored, current.lease)
 
@@ -400,35 +443,44 @@ class ObjectStore:
         return Stored(entry.key, entry.body, entry.revision, entry.lease)
 
     async def guaranteed(self, write: Write, attempt: Attempt) -> Written:
-        """Update an object by compare-and-swap, with retries; see `guaranteed_update`."""
+        """Update an object by compare-and-swap, with retries; see `guaranteed_update`.
+
+        The first attempt uses the cached object, which saves a read of etcd.
+
+        Args:
+            attempt: decides what to write, given the stored object.
+        """
         suggestion = self._cached(write)
 
-        async def claiming(current: Stored | None) -> WriteDecision:
+        async def attempt_with_claims(current: Stored | None) -> WriteDecision:
             outcome = await attempt(current)
             if outcome.body is None and not outcome.delete:
                 return outcome
             before = None if current is None else current.body
             after = None if outcome.delete else outcome.body
             claims = await self._claims(write, before, after)
-            write.retried = True  # the next attempt follows a write that was faster
+            write.retried = True  # Any further attempt is the result of a conflict.
             return attrs.evolve(outcome, claims=claims)
 
-        counted = self._quotas.count(write.resource, write.namespace)
-        claims = counted or self._hooks_of(write).has_claims
+        has_quota = self._quotas.count(write.resource, write.namespace)
+        has_claims = has_quota or self._hooks_of(write).has_claims
         return await guaranteed_update(
             self.backend.storage,
             write.key,
-            claiming if claims else attempt,
+            attempt_with_claims if has_claims else attempt,
             suggestion=suggestion,
             taken=write.taken,
             dry_run=write.dry_run,
         )
 
     async def _prepare_update(self, write: Write, new: Object, old: Object) -> Object:
+        """Default, admit and validate a changed object; return it in its stored form."""
         self._check_identity(write, new)
         check_uid(write, new, old)
         if revision_of(new) > revision_of(old):
-            raise write.conflict()  # the cached state is behind: admission has to see the next one
+            # `old` may come from a cache that is behind the client. The conflict makes
+            # `guaranteed_update` read etcd, before admission has seen an outdated object.
+            raise write.conflict()
         write.resource.strategy.default(new)
         if not write.is_patch:
             write.drop_repeated_owners(new)
@@ -440,9 +492,11 @@ class ObjectStore:
         await self._escalation.check(write, new, old)
         check_version(write, new, old)
         status = write.subresource == "status"
+        # Subresources such as `resize` and `finalize` have their own rules in the strategy.
         part = write.subresource if write.subresource in OWN_PARTS else ""
         now = self.backend.now()
         await self._hooks_of(write).check(write, new, old)
+        # Validators add their warnings to the list in this context variable.
         token = VALIDATION_WARNINGS.set(write.warnings)
         try:
             warnings = before_update(
@@ -450,18 +504,24 @@ class ObjectStore:
             )
         finally:
             VALIDATION_WARNINGS.reset(token)
-        write.warnings[:] = dict.fromkeys((*write.warnings, *warnings))
+        write.warnings[:] = dict.fromkeys((*write.warnings, *warnings))  # without duplicates
         return await self._complete(write, request, new)
 
     async def outcome(
         self, write: Write, new: Object, old: Object, lease: int = 0
     ) -> WriteDecision:
-        """Return whether to write an object, delete it, or leave it unchanged."""
+        """Decide whether to write an updated object, delete it, or leave it unchanged.
+
+        Args:
+            lease: the etcd lease of the stored object, which it keeps unless its kind gives it a
+                new one. Only Events have leases, by which they expire.
+        """
         new["metadata"]["resourceVersion"] = resource_version_of(old)
         if may_go(new, old):
             return WriteDecision(delete=True, answer=encode_checked(new))
+        # A change of nothing but the timestamps in the managed fields does not count.
         if (new == old or differs_in_times(new, old)) and not _status_is_retyped(write, new, old):
-            return WriteDecision()
+            return WriteDecision()  # Nothing is written, so the resourceVersion stays the same.
         return WriteDecision(_encode(write, new), lease=await self._lease(write) or lease)
 
     def _check_identity(self, write: Write, new: Object) -> None:
