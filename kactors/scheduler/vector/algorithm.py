@@ -1,4 +1,29 @@
-"""The vector algorithm, which calls plugins without a vector form for single nodes."""
+"""The vector algorithm, which filters and scores all nodes at once with numpy.
+
+`ScalarAlgorithm` is the *plain* algorithm of Kubernetes, which calls each plugin for each node.
+`VectorAlgorithm` must choose exactly the same nodes, and calls the plain algorithm for any pod that
+it cannot handle. As in Kubernetes, a *scan* goes round the list of nodes from where the previous
+one stopped, and ends when it has found enough feasible nodes. Only those are scored.
+
+This package uses these terms:
+
+* A *row* is the index of a node in the snapshot, and in all arrays. A *mask* has a boolean for each
+  row. Several rows are an array of indices, or a `slice` if they are consecutive, which avoids a
+  copy.
+* The `Engine` keeps the arrays up to date with the scheduler's cache.
+* A `VectorProfile` has the enabled plugins of a scheduler profile, with their weights.
+* A `Signature` caches the mask and the scores for all pods with equal requirements. It covers the
+  plugins that need only the pod and one node. Topology spread and pod affinity are added to it.
+* A *demand* is a filter plugin for volumes or devices, with its cached answer for each row. These
+  filters are expensive, so unknown answers are computed only for rows that the scan reaches.
+* *Users' plugins* are those that are not built in. They are asked about rows that pass the rest.
+* A `RowShortcut` gives the arrays' results to plain plugins, such as preemption, that would
+  otherwise compute them node by node. It also accounts for nominated pods.
+* `Rejections` remember why a pod fitted nowhere, so that an equal pod fails without a scan.
+
+This code runs for every pod, so it uses tuples and inline tests where further objects and calls
+would be easier to read.
+"""
 
 from collections.abc import Sequence
 from functools import partial
@@ -32,17 +57,22 @@ from kactors.scheduler.vector.user_plugins import passing_rows
 Mask = NDArray[np.bool_]
 Ints = NDArray[np.int64]
 
+#: The highest score that a plugin gives to a node, before its weight is applied.
+_MAX_SCORE: Final = 100
+
 
 class VectorAlgorithm:
     """Chooses the same nodes as `ScalarAlgorithm`, but faster.
 
     Attributes:
-        scalar: the specification; it shares its place in the scan with this.
-        counted: the number of pods by their way: ``vector``, ``scalar``, ``failed``.
-        engine: the data that is derived from the cache.
+        scalar: the plain algorithm. Both use its ``next_start``, the row at which the next scan
+            begins, so that they can take turns.
+        counted: statistics: the number of attempts that the arrays have placed (``vector``) or
+            found unschedulable (``failed``), or that were left to the plain algorithm (``scalar``).
+        engine: the arrays that are derived from the cache.
     """
 
-    #: Maximum kinds of pods whose rejections are kept; the oldest are dropped beyond it.
+    #: The maximum number of distinct pods whose rejections are kept; the oldest are dropped.
     REMEMBERED_MAX: Final = 16
 
     def __init__(
@@ -53,6 +83,7 @@ class VectorAlgorithm:
         self.counted = {"vector": 0, "scalar": 0, "failed": 0}
         self._chance = chance
         self.engine = Engine(cache)
+        # By the name of the profile; None for one that has no vector form.
         self._profiles: dict[str, VectorProfile | None] = {}
         self._rejections: dict[tuple[VectorProfile, Requirements], Rejections] = {}
 
@@ -73,9 +104,10 @@ class VectorAlgorithm:
             first, count = rows.start, rows.stop - rows.start
         else:
             first, count = 0, len(rows)
+        # A single feasible node needs no scores.
         index = 0
         if signature is not None and count > 1:
-            index = self._best(self._totals(state, pod, snapshot, profile, signature, rows))
+            index = self._best(self._total_scores(state, pod, snapshot, profile, signature, rows))
         row = first + index if isinstance(rows, slice) else int(rows[index])
         return Suggestion(snapshot.nodes[row].name, evaluated, count)
 
@@ -95,8 +127,11 @@ class VectorAlgorithm:
         nodes = [snapshot.nodes[row] for row in np.arange(len(snapshot))[rows]]
         totals = [0]
         if signature is not None and len(nodes) > 1:
-            same = 100 * profile.taint_score if signature.taints is None else 0
-            totals = (self._totals(state, pod, snapshot, profile, signature, rows) + same).tolist()
+            # Without any taints, every node has the full score for them, which the totals omit.
+            omitted = _MAX_SCORE * profile.taint_score if signature.taints is None else 0
+            totals = (
+                self._total_scores(state, pod, snapshot, profile, signature, rows) + omitted
+            ).tolist()
         return Ranking(
             {node.name: total for node, total in zip(nodes, totals, strict=True)}, evaluated
         )
@@ -104,14 +139,20 @@ class VectorAlgorithm:
     def _feasible(
         self, framework: Framework, state: CycleState, pod: PodInfo, snapshot: ClusterSnapshot
     ) -> tuple[VectorProfile, Signature | None, Rows | slice, int] | None:
-        """Return the feasible rows and the length of the search; None for the plain algorithm.
+        """Filter the nodes, and advance the start of the next scan.
 
-        There is no signature if the pod fits on its nominated node, since nothing is scored then.
+        Returns:
+            None if the plain algorithm is needed. Otherwise the profile, the pod's signature, the
+                rows that the scan has found, and the number of nodes that it has evaluated. The
+                signature is None if the pod fits on its nominated node, since nothing is scored
+                then.
 
         Raises:
             FitError: no node is suitable.
         """
         profile = self._profiles.get(framework.name) or self._profile_of(framework)
+        # `filters` are users' plugins. If they, the demands or the profile are None, the pod needs
+        # the plain algorithm.
         demands: Sequence[Demand] | None = None
         filters: Sequence[FilterPlugin] | None = None
         if profile is not None and snapshot.nodes and not pod.node_name:
@@ -121,34 +162,41 @@ class VectorAlgorithm:
         if profile is None or demands is None or filters is None:
             self.counted["scalar"] += 1
             return None
-        shortcut, refused = None, -1
+        shortcut = None  # created only when it is needed
+        nominated_row = None
+        # `highest` has an entry for each node to which some pod is nominated.
         if self._rejections or pod.nominated_node_name or framework.handle.nominator.highest:
             shortcut = RowShortcut(self.engine, framework, profile, snapshot, demands)
-            own_place = shortcut.own_place(state, pod)
-            refused, would_do = own_place or (-1, False)
-            if would_do:
+            nomination = shortcut.own_place(state, pod)
+            nominated_row, fits_nominated = (None, False) if nomination is None else nomination
+            if nominated_row is None:
+                self._fail_if_known(shortcut, state, pod)
+            elif fits_nominated:
+                # As in Kubernetes, a pod takes its nominated node without a scan if it fits there.
                 self.counted["vector"] += 1
-                return profile, None, slice(refused, refused + 1), 1
-            if own_place is None:
-                self._fail_again(shortcut, state, pod)
+                return profile, None, slice(nominated_row, nominated_row + 1), 1
         signature = self.engine.signature(pod, profile)
-        feasible = self._beside_others(profile, pod, signature.feasible)
+        feasible = self._filter_by_other_pods(profile, pod, signature.feasible)
         if shortcut is not None and framework.handle.nominator.highest:
-            feasible, unsure = shortcut.beside_nominated(state, pod, feasible)
-            demands = [*demands, *unsure]
+            # Nominated pods keep their room. Where the arrays cannot decide whether enough is left,
+            # a further demand asks the plugins.
+            feasible, undecided = shortcut.beside_nominated(state, pod, feasible)
+            demands = [*demands, *undecided]
         if filters:
             shortcut = shortcut or RowShortcut(self.engine, framework, profile, snapshot, demands)
-            passing = self._passing(filters, shortcut, state, pod, feasible, demands)
+            passing = self._filter_by_users_plugins(
+                filters, shortcut, state, pod, feasible, demands
+            )
             if passing is None:
                 self.counted["scalar"] += 1
                 return None
             feasible = passing
         if demands:
-            rows, evaluated = self._meeting(
+            rows, evaluated = self._scan_with_demands(
                 demands, framework, state, pod, snapshot, signature, feasible
             )
         else:
-            rows, evaluated = self._window(framework, signature, feasible)
+            rows, evaluated = self._scan(framework, signature, feasible)
         if not isinstance(rows, slice) and not len(rows):
             self.counted["failed"] += 1
             shortcut = shortcut or RowShortcut(self.engine, framework, profile, snapshot, demands)
@@ -157,8 +205,8 @@ class VectorAlgorithm:
         start, count = self.scalar.next_start, len(feasible)
         # Kept as the plain algorithm would, so that both choose the same nodes for later pods.
         self.scalar.next_start = (start + evaluated) % count
-        if refused >= 0 and (refused - start) % count >= evaluated:
-            evaluated += 1  # the node that the pod was nominated to was looked at as well
+        if nominated_row is not None and (nominated_row - start) % count >= evaluated:
+            evaluated += 1  # The nominated node was evaluated too, outside of the scan.
         return profile, signature, rows, evaluated
 
     def _demands(
@@ -171,11 +219,12 @@ class VectorAlgorithm:
     ) -> Sequence[Demand] | None:
         """Return the results for volumes and devices; None if the plain algorithm is needed."""
         engine = self.engine
-        if not engine.columns.exact:
+        if not engine.columns.exact:  # Some quantity is too large for the arrays' arithmetic.
             return None
         required = pod.needs.required_nodes
         if required.selector is not None and pinned_nodes(required) is not None:
-            # Only the nodes that it names are looked at, with counts that are there already.
+            # The pod names its nodes, as a DaemonSet's does. The plain algorithm checks only these,
+            # and the shortcut saves it from counting the pods of all nodes.
             state.shortcut = RowShortcut(engine, framework, profile, snapshot)
             return None
         if not (profile.demanding and has_demands(pod)):
@@ -184,15 +233,15 @@ class VectorAlgorithm:
             profile.demanding, framework, state, pod, engine.topology, engine.columns
         )
 
-    def _beside_others(self, profile: VectorProfile, pod: PodInfo, feasible: Mask) -> Mask:
+    def _filter_by_other_pods(self, profile: VectorProfile, pod: PodInfo, feasible: Mask) -> Mask:
         """Return the feasible rows that also satisfy spread constraints and pod affinity."""
         hard = self.engine.spread(pod, profile.spread_filter, hard=True)
         if hard is not None:
             feasible = hard.feasible(pod, feasible)
-        around = self.engine.affinity(pod, profile) if profile.pods_filter else None
-        return feasible if around is None else around.feasible(feasible)
+        affinity = self.engine.affinity(pod, profile) if profile.pods_filter else None
+        return feasible if affinity is None else affinity.feasible(feasible)
 
-    def _passing(
+    def _filter_by_users_plugins(
         self,
         filters: Sequence[FilterPlugin],
         shortcut: RowShortcut,
@@ -204,19 +253,21 @@ class VectorAlgorithm:
         """Return enough of the feasible rows that also pass users' filters; see `passing_rows`."""
         framework, nodes = shortcut.framework, shortcut.snapshot.nodes
         if framework.handle.nominator.highest:
-            beside = self.engine.pods.beside(framework.handle.nominator, pod, shortcut.snapshot)
+            # Users' filters must see the nominated pods, too, so these nodes take the plain way.
+            nominator = framework.handle.nominator
+            nominated_rows, _ = self.engine.pods.beside(nominator, pod, shortcut.snapshot)
             state.shortcut, feasible = shortcut, feasible.copy()
             framework.run_pre_filter(state, pod, nodes)
-            for row in np.unique(beside[0]).tolist():
+            for row in np.unique(nominated_rows).tolist():
                 if feasible[row]:
                     status = framework.run_filters_with_nominated_pods(state, pod, nodes[row])
                     feasible[row] = status is None
         rows = np.flatnonzero(feasible)
         first = np.searchsorted(rows, self.scalar.next_start % len(nodes))
         # Volumes and devices are checked afterwards, and may reject any number of the rows.
-        more = any(answers.open for _, answers in demands)
-        wanted = len(nodes) if more else self.scalar.wanted(framework, len(nodes))
-        rows = np.concatenate((rows[first:], rows[:first]))
+        may_reject_more = any(answers.open for _, answers in demands)
+        wanted = len(nodes) if may_reject_more else self.scalar.wanted(framework, len(nodes))
+        rows = np.concatenate((rows[first:], rows[:first]))  # in the order of the scan
         columns = self.engine.columns
         return passing_rows(filters, state, pod, nodes, columns, rows=rows, wanted=wanted)
 
@@ -225,28 +276,29 @@ class VectorAlgorithm:
             self._profiles[framework.name] = VectorProfile.of(framework)
         return self._profiles[framework.name]
 
-    def _window(
+    def _scan(
         self, framework: Framework, signature: Signature, feasible: Mask
     ) -> tuple[Rows | slice, int]:
-        """Return as many feasible rows as are needed, in search order, and the search's length."""
+        """Return the feasible rows that a scan finds, in its order, and how many it evaluates."""
         count = len(feasible)
         wanted = self.scalar.wanted(framework, count)
         start = self.scalar.next_start % count
         end = start + wanted
-        # No more rows need be looked at than are wanted and closed together.
+        # An upper bound on the number of infeasible rows. The scan ends within `wanted + closed`
+        # rows, so the rest of the mask need not be read.
         closed = signature.closed if feasible is signature.feasible else count
         if end <= count and (not closed or feasible[start:end].all()):
             return slice(start, end), wanted
         rows = feasible[start : end + closed].nonzero()[0]
         rows += start
-        if len(rows) < wanted:
+        if len(rows) < wanted:  # The scan wraps around to the first row.
             rows = np.concatenate((rows, feasible[: min(start, wanted + closed)].nonzero()[0]))
-        if len(rows) < wanted:
+        if len(rows) < wanted:  # It has evaluated all nodes.
             return rows, count
         rows = rows[:wanted]
         return rows, (int(rows[-1]) - start) % count + 1
 
-    def _meeting(
+    def _scan_with_demands(
         self,
         demands: Sequence[Demand],
         framework: Framework,
@@ -256,25 +308,30 @@ class VectorAlgorithm:
         signature: Signature,
         feasible: Mask,
     ) -> tuple[Rows | slice, int]:
-        """Return the same as `_window`, for rows that also satisfy volume and device demands."""
+        """Return the same as `_scan`, for rows that also satisfy the demands.
+
+        A demand's answer is 1 (accepted), 0 (rejected) or unknown, and the demand is *open* unless
+        all are 1. Unknown rows are assumed to be feasible. The plugins are then asked about the
+        rows that the scan has found, and it is repeated without those that they reject.
+        """
         nodes = snapshot.nodes
         for _, demand in demands:
             if demand.open:
                 feasible = feasible & (demand.answers != 0)
         while True:
-            rows, evaluated = self._window(framework, signature, feasible)
+            rows, evaluated = self._scan(framework, signature, feasible)
             chosen = np.arange(rows.start, rows.stop) if isinstance(rows, slice) else rows
-            good = np.ones(len(chosen), bool)
+            accepted = np.ones(len(chosen), bool)
             for plugin, demand in demands:
                 if demand.open:
-                    demand.ask(chosen[good], partial(passes, plugin, state, pod, nodes))
-                    good &= demand.answers[chosen] != 0
-            if good.all():
+                    demand.ask(chosen[accepted], partial(passes, plugin, state, pod, nodes))
+                    accepted &= demand.answers[chosen] != 0
+            if accepted.all():
                 return rows, evaluated
             feasible = feasible.copy()
-            feasible[chosen[~good]] = False
+            feasible[chosen[~accepted]] = False
 
-    def _totals(
+    def _total_scores(
         self,
         state: CycleState,
         pod: PodInfo,
@@ -288,26 +345,29 @@ class VectorAlgorithm:
         A score that is the same for all nodes is omitted, such as that for taints if no node has
         any.
         """
+        # This may be a view of the cached scores, so `+=` must not be used on it.
         totals: Ints = signature.local[rows]
-        if state.written:
+        if state.written:  # empty for most pods; the plugin for devices writes to it
             totals = totals + self._device_scores(state, pod, snapshot.nodes, profile, rows)
         if signature.taints is not None:
             raw = signature.taints[rows]
-            totals = totals + profile.taint_score * (100 - _normalised(raw))
+            totals = totals + profile.taint_score * (_MAX_SCORE - _normalised(raw))
         if signature.preferences is not None and profile.affinity_score:
             if error := pod.needs.preferred_nodes.error:
                 raise CycleError(f"PreScore NodeAffinity of {pod.key}: {error}")
             raw = signature.preferences[rows]
-            totals = totals + profile.affinity_score[1] * _normalised(raw)
+            _, weight = profile.affinity_score
+            totals = totals + weight * _normalised(raw)
         if profile.spread_score:
             plugin, weight = profile.spread_score
             soft = self.engine.spread(pod, plugin, hard=False)
             if soft is not None:
                 totals = totals + weight * soft.scores(rows)
         if profile.pods_score:
-            around = self.engine.affinity(pod, profile)
-            if around is not None:
-                totals = totals + profile.pods_score[1] * around.scores(rows)
+            affinity = self.engine.affinity(pod, profile)
+            if affinity is not None:
+                _, weight = profile.pods_score
+                totals = totals + weight * affinity.scores(rows)
         if profile.users is not None:
             chosen = np.arange(rows.start, rows.stop) if isinstance(rows, slice) else rows
             columns = self.engine.columns
@@ -333,12 +393,13 @@ class VectorAlgorithm:
             total = profile.devices_score * _normalised(raw)
         for scorer in (profile.fit_score, profile.balance_score):
             if scorer is not None:
-                change = resource_changes(self.engine, plugin, scorer[0], pod, nodes, chosen)
-                total += scorer[1] * change
+                score_plugin, weight = scorer
+                change = resource_changes(self.engine, plugin, score_plugin, pod, nodes, chosen)
+                total += weight * change
         return total
 
     def _best(self, totals: Ints) -> int:
-        """Return the index of the largest total, as `kactors.scheduler.algorithm.pick` does."""
+        """Return the index of the largest total, breaking ties as the plain algorithm does."""
         first = int(totals.argmax())
         if self._chance is None:
             return first
@@ -355,12 +416,15 @@ class VectorAlgorithm:
         """
         framework, snapshot = shortcut.framework, shortcut.snapshot
         if not shortcut.profile.ordered:
+            # A node's reason is that of the first filter that rejects it. With filters in an
+            # unusual order, only the plain algorithm finds that one, and raises the error.
             ranking = self.scalar.rank(framework, state, pod, snapshot)
             raise AssertionError(f"the plain form would put {pod.key} on one of {ranking.totals}")
         state.shortcut = shortcut
         framework.run_pre_filter(state, pod, snapshot.nodes)
         statuses = find_refusals(shortcut, state, pod, signature)
         key = (shortcut.profile, pod.needs)
+        # The reasons can be reused only if each depends on nothing but one node and its pods.
         if not framework.handle.nominator.node_of(pod.uid) and shortcut.is_local(pod):
             self._rejections.pop(key, None)
             if len(self._rejections) >= self.REMEMBERED_MAX:
@@ -368,13 +432,13 @@ class VectorAlgorithm:
             self._rejections[key] = Rejections(framework, state, pod, statuses)
         raise self._fit_error(pod, statuses)
 
-    def _fail_again(self, shortcut: RowShortcut, state: CycleState, pod: PodInfo) -> None:
+    def _fail_if_known(self, shortcut: RowShortcut, state: CycleState, pod: PodInfo) -> None:
         """Raise `FitError` if an equal pod fitted nowhere, and no change since has made room."""
         key = (shortcut.profile, pod.needs)
         known = self._rejections.get(key)
         if known is None or not shortcut.is_local(pod):
             return
-        if not known.catch_up(pod, shortcut.snapshot):
+        if not known.catch_up(pod, shortcut.snapshot):  # Too many nodes have changed.
             del self._rejections[key]
         elif (statuses := known.statuses(state, shortcut.snapshot)) is not None:
             self.counted["failed"] += 1
@@ -390,4 +454,4 @@ class VectorAlgorithm:
 def _normalised(raw: Ints) -> Ints:
     """Scale scores as `kactors.scheduler.plugins.node_affinity.normalised` does."""
     largest = int(raw.max())
-    return raw if largest == 0 else 100 * raw // largest
+    return raw if largest == 0 else _MAX_SCORE * raw // largest
