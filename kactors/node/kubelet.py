@@ -1,4 +1,22 @@
-"""The kubelet: runs the pods that are bound to its node.
+"""The kubelet, which runs the pods that are bound to its node.
+
+The `Kubelet` actor assembles the components below, and makes the decisions that concern several
+pods: admission, preemption for critical pods, and the order of resizes.
+
+* Two informers watch the Node and the pods that are bound to it.
+* Each pod has a `PodWorker`, a task that mounts its volumes and starts, probes and stops its
+  containers. Workers reach the rest of the kubelet through one shared `PodContext`.
+* `StatusManager` sends the statuses of pods to the API server.
+* `NodeAgent` registers the Node, reports its status and renews its Lease.
+* `EvictionManager` evicts pods under memory or disk pressure.
+* `ContainerStreams` and `KubeletServer` answer the requests that the API server forwards, such as
+  those of ``kubectl logs``. They arrive as messages at the methods marked with `serves` (one
+  answer) or `streams` (many).
+
+The containers and mounts are not part of the actor. They belong to the node's operating system
+(`NodeMachine`), whose state since the last boot is called a `Life`.
+
+The kubelet imitates the delays of a real one, unless ``config.timing.quick`` is set.
 
 Source: kubernetes pkg/kubelet/kubelet.go.
 """
@@ -6,7 +24,6 @@ Source: kubernetes pkg/kubelet/kubelet.go.
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import takewhile
 from typing import Final, NoReturn
 
 from kactors.actors import Actor
@@ -62,11 +79,13 @@ from kactors.node.timings import KUBELET_START, RELIST_SECONDS, Ticker
 from kactors.node.volume_manager import VolumeManager
 from kactors.runtime import current_time, sleep
 
-#: Bytes of a page that are sent at a time.
-_PIECE: Final = 256 * 1024
+#: A response of the kubelet's HTTP server is sent in parts of this size.
+_PAGE_PART_BYTES: Final = 256 * 1024
 #: The period at which a new kubelet checks whether it knows its Node, before it lists its pods.
 #: Source: pkg/kubelet/config/apiserver.go (WaitForAPIServerSyncPeriod).
 _NODE_SYNC_SECONDS: Final = 1.0
+#: A quantity that is larger than the requests of all pods.
+_UNLIMITED: Final = "1P"
 
 
 class Kubelet(Actor):
@@ -103,20 +122,28 @@ class Kubelet(Actor):
         """Take over the state of the machine, and start the kubelet's tasks."""
         config = self.config
         self._life = life = self._machine.enter(self.host)
-        life.runtime.delays.timing = timing = config.timing
+        timing = config.timing
+        life.runtime.delays.timing = timing
         random = self.host.random("kubelet start", self.host.incarnation)
+        # The time at which the kubelet process will have started up.
         began = current_time() + KUBELET_START.draw(random, timing)
-        # Real loops drift, so that their ticks are unrelated to those of other nodes.
+        # A real kubelet notices that a container has ended when it next lists all containers.
+        # The phase of that loop is random, as is that of the status updates below, so that the
+        # nodes do not act in step.
         relists = None if timing.quick else Ticker(RELIST_SECONDS, random.random())
         self._client = client = Client.connect(self, config.client)
         recorder = EventRecorder(client, "kubelet") if config.events else None
         static = tuple(static_pod(manifest, config.node) for manifest in config.static_pods)
         self._static = StaticPods(client, static, self._node)
         self._statuses = StatusManager(
-            client, self._in_api, config.pending_seconds, RETRY_SECONDS * random.random(), relists
+            client,
+            self._api_pod_of_uid,
+            config.pending_seconds,
+            RETRY_SECONDS * random.random(),
+            relists,
         )
         self._streams = ContainerStreams(
-            life.runtime, self._pod_of_uid, self.host.clock, self._past_of_uid
+            life.runtime, self._pod_of_uid, self.host.clock, self._final_containers_of_uid
         )
         self._server = KubeletServer(
             config,
@@ -167,7 +194,7 @@ class Kubelet(Actor):
             life.runtime,
             self.host,
             self._node,
-            self._look,
+            self._check_node,
             lambda: self._claimed.in_use,
             recorder if config.detailed_events else None,
         )
@@ -181,15 +208,20 @@ class Kubelet(Actor):
         self.start_soon(self._statuses.run, name="pod statuses")
         self.start_soon(self._collect_images, name="image garbage collection")
         self.informers = SharedInformerFactory(client, self.start_soon)
-        self.start_soon(self._begin, self.informers, static, name="begin")
+        self.start_soon(self._register_and_sync, self.informers, static, name="begin")
 
-    async def _begin(self, informers: SharedInformerFactory, static: Sequence[Object]) -> None:
+    async def _register_and_sync(
+        self, informers: SharedInformerFactory, static: Sequence[Object]
+    ) -> None:
         """Wait for the start of the process, register the node, and start to run pods."""
-        name, began, quick = self.config.node, self._context.began, self.config.timing.quick
+        name = self.config.node
+        began = self._context.began
+        quick = self.config.timing.quick
         if not quick:
             await sleep(max(0.0, began - current_time()))
+        # Static pods start first, because they must run without an API server.
         for pod in static:
-            self._begin_worker(PodWorker(self._context, pod))
+            self._start_worker(PodWorker(self._context, pod))
         await self._agent.register()
         await self._life.runtime.wait_until_listed()
         self._nodes = informers.informer("nodes", field_selector=f"metadata.name={name}")
@@ -202,42 +234,44 @@ class Kubelet(Actor):
         if self.config.static_pods:
             self.start_soon(self._static.run, name="mirror pods")
         if not quick:
-            await sleep(Ticker(_NODE_SYNC_SECONDS, began).after(current_time()) - current_time())
+            next_check = Ticker(_NODE_SYNC_SECONDS, began).after(current_time())
+            await sleep(next_check - current_time())
         self._pods = informers.informer("pods", field_selector=f"spec.nodeName={name}")
         await self._pods.wait_for_sync()
-        # The oldest first: pods that ran before a restart keep their resources.
+        # The oldest pods are admitted first, so that those that ran before a restart of the kubelet
+        # keep their resources.
         for pod in sorted(self._pods.indexer.list(), key=_creation_order):
-            self._take(pod)
+            self._on_pod_changed(pod)
         self._pods.add_handler(
             ResourceEventHandlerFuncs(
-                add=self._take,
-                update=_with_new_object_only(self._take),
+                add=self._on_pod_changed,
+                update=_with_new_object_only(self._on_pod_changed),
                 delete=self._on_pod_deleted,
             )
         )
-        self._end_orphans()
+        self._clean_up_orphans()
 
     # -- requests about containers -------------------------------------------------------
 
     @streams
-    async def on_logs(self, asked: ContainerLogs, out: StreamWriter[Output]) -> None:
+    async def on_logs(self, request: ContainerLogs, out: StreamWriter[Output]) -> None:
         """Stream the log of a container."""
-        await self._streams.logs(asked, out)
+        await self._streams.logs(request, out)
 
     @streams
-    async def on_execute(self, asked: Execute, out: StreamWriter[Output]) -> None:
+    async def on_execute(self, request: Execute, out: StreamWriter[Output]) -> None:
         """Run a command in a container."""
-        await self._streams.execute(asked, out)
+        await self._streams.execute(request, out)
 
     @streams
-    async def on_attach(self, asked: Attach, out: StreamWriter[Output]) -> None:
+    async def on_attach(self, request: Attach, out: StreamWriter[Output]) -> None:
         """Stream the further output of a container."""
-        await self._streams.attach(asked, out)
+        await self._streams.attach(request, out)
 
     @streams
-    async def on_port_forward(self, asked: PortForward, out: StreamWriter[Output]) -> None:
+    async def on_port_forward(self, request: PortForward, out: StreamWriter[Output]) -> None:
         """Connect a client to a port of a pod."""
-        await self._streams.forward(asked, out)
+        await self._streams.forward(request, out)
 
     @serves
     async def on_input(self, chunk: Input) -> Taken:
@@ -245,17 +279,18 @@ class Kubelet(Actor):
         return await self._streams.take(chunk)
 
     @serves
-    def on_get_answer(self, asked: GetAnswer) -> Answer:
-        """Return the HTTP answer of a simulated container."""
-        pod = self._pod_of_uid(asked.pod_uid)
-        return Answer("" if pod is None else text_of(pod, asked.container, "answer"))
+    def on_get_answer(self, request: GetAnswer) -> Answer:
+        """Return the text with which a simulated container answers HTTP requests."""
+        pod = self._pod_of_uid(request.pod_uid)
+        return Answer("" if pod is None else text_of(pod, request.container, "answer"))
 
     @streams
-    async def on_get_page(self, asked: GetPage, out: StreamWriter[PagePart]) -> None:
-        """Send a page of the kubelet's HTTP server."""
-        page = self._server.get(asked.path)
-        for start in range(0, max(1, len(page.body)), _PIECE):
-            part = page.body[start : start + _PIECE]
+    async def on_get_page(self, request: GetPage, out: StreamWriter[PagePart]) -> None:
+        """Send the response of the kubelet's HTTP server for a path, such as ``/metrics``."""
+        page = self._server.get(request.path)
+        # An empty body still needs one part, which carries the status.
+        for start in range(0, max(1, len(page.body)), _PAGE_PART_BYTES):
+            part = page.body[start : start + _PAGE_PART_BYTES]
             await out.send(PagePart(part, page.status, page.content_type))
 
     def _reported_pods(self) -> list[Object]:
@@ -267,23 +302,22 @@ class Kubelet(Actor):
     def on_get_usage(self, _: GetUsage) -> Usage:
         """Return the resources that running containers use."""
         runtime, mirrors = self._life.runtime, self._static.mirrors
-        return Usage(
-            tuple(
-                ContainerUsage(
-                    uid_of(mirrors[usage.pod_uid]) if usage.pod_uid in mirrors else usage.pod_uid,
-                    usage.name,
-                    *runtime.usage(usage.id),
-                )
-                for usage in runtime.containers()
-                if usage.running
-            )
-        )
+        usages = []
+        for container in runtime.containers():
+            if not container.running:
+                continue
+            uid = container.pod_uid
+            if uid in mirrors:  # The API knows a static pod by the UID of its mirror pod.
+                uid = uid_of(mirrors[uid])
+            cpu_milli, memory_bytes = runtime.usage(container.id)
+            usages.append(ContainerUsage(uid, container.name, cpu_milli, memory_bytes))
+        return Usage(tuple(usages))
 
     @serves
-    async def on_shut_down(self, asked: ShutDown) -> ShutDownDone:
-        """Terminate all pods, critical ones last."""
-        left = await self._shutdown.run(asked.grace_seconds, asked.critical_seconds)
-        return ShutDownDone(left)
+    async def on_shut_down(self, request: ShutDown) -> ShutDownDone:
+        """Shut the node down gracefully: terminate all pods, critical ones last."""
+        remaining = await self._shutdown.run(request.grace_seconds, request.critical_seconds)
+        return ShutDownDone(remaining)
 
     # -- the node ------------------------------------------------------------------------
 
@@ -292,21 +326,31 @@ class Kubelet(Actor):
             self._eviction.images.collect()
             await sleep(PERIOD_SECONDS)
 
-    def _look(self) -> tuple[str, tuple[str, ...]]:
-        """Check the resources; return why the node is not ready, and its pressure conditions."""
+    def _check_node(self) -> tuple[str, tuple[str, ...]]:
+        """Evict pods if necessary; `NodeAgent` calls this before each report of the Node's status.
+
+        Returns:
+            The reason why the node is not ready, if it is shutting down, and its pressure
+                conditions.
+        """
         self._eviction.look()
         return self._shutdown.problem, self._eviction.conditions
 
     def _report_node(self) -> None:
+        """Make `NodeAgent` check and report the Node's status without waiting for its period."""
         self._agent.look()
 
     def _running_workers(self) -> list[PodWorker]:
+        """Return the workers of the pods that hold resources, including terminating pods."""
         return [
             worker for worker in self.workers.values() if worker.admitted and not worker.finished
         ]
 
     def _active_pods(self) -> list[Object]:
-        """Return the pods that are ranked for eviction, including those that are still stopping."""
+        """Return the pods that are ranked for eviction.
+
+        A terminating pod, for which `PodWorker.runs_on` is false, counts while a container runs.
+        """
         containers = self._life.runtime.containers
         return [
             worker.pod
@@ -315,6 +359,7 @@ class Kubelet(Actor):
         ]
 
     def _evict_pod(self, pod: Object, failure: PodFailure, grace: float) -> None:
+        """Record an Event, and terminate a pod as failed within ``grace`` seconds."""
         self._context.tell(pod, WARNING, failure.reason, failure.message)
         self.workers[uid_of(pod)].fail(failure, grace)
 
@@ -323,47 +368,52 @@ class Kubelet(Actor):
         return None if self._nodes is None else self._nodes.lister.get(self.config.node)
 
     def _node_changed(self, node: Object) -> None:
+        """Give the runtime the pod CIDRs of the Node, unless the configuration sets them."""
         cidr = ",".join(pod_cidrs_of(node))
         if cidr and not self.config.pod_cidr:
-            ready = self._life.runtime.network_ready
+            was_ready = self._life.runtime.network_ready
             self._life.runtime.set_pod_cidr(cidr)
-            if not ready:
-                self._agent.look()
+            if not was_ready:
+                # The node can become Ready, and the pods that wait for its network can start.
+                self._report_node()
                 for worker in self.workers.values():
                     worker.wake()
 
     # -- pods ----------------------------------------------------------------------------
 
     def _pod_of_uid(self, uid: str) -> Object | None:
+        """Return a pod of this node, or None; a mirror pod's UID gives its static pod."""
         worker = self.workers.get(self._static.own_uid(uid))
         return None if worker is None else worker.pod
 
-    def _past_of_uid(self, uid: str) -> Sequence[ContainerStatus]:
+    def _final_containers_of_uid(self, uid: str) -> Sequence[ContainerStatus]:
+        """Return the last containers of a pod that has ended but is not deleted yet."""
         worker = self.workers.get(self._static.own_uid(uid))
         return () if worker is None else worker.past
 
-    def _in_api(self, uid: str) -> Object | None:
+    def _api_pod_of_uid(self, uid: str) -> Object | None:
         """Return a pod as the apiservers know it; for a static pod, its mirror pod."""
         return self._static.mirrors.get(uid) or self._pod_of_uid(uid)
 
-    def _take(self, pod: Object) -> None:
+    def _on_pod_changed(self, pod: Object) -> None:
         """Pass a new or changed pod to its worker; start one if needed."""
-        if self._static.take(pod):
+        if self._static.take(pod):  # A mirror pod has no worker; its static pod has one.
             self._statuses.refresh(pod, annotations_of(pod)[MIRROR])
             return
         worker = self.workers.get(uid_of(pod))
         if worker is None:
-            self._begin_worker(PodWorker(self._context, pod))
+            self._start_worker(PodWorker(self._context, pod))
         else:
             worker.update(pod)
             self._statuses.refresh(pod)
 
-    def _begin_worker(self, worker: PodWorker) -> None:
+    def _start_worker(self, worker: PodWorker) -> None:
         self.workers[worker.uid] = worker
         self.start_soon(worker.run, name=f"pod {key_of(worker.pod)}")
 
     def _on_pod_deleted(self, pod: Object) -> None:
-        if self._static.removed(pod):
+        """Forget a pod that was removed from the API, after its worker has cleaned up."""
+        if self._static.removed(pod):  # The static pod of a deleted mirror pod keeps running.
             return
         uid = uid_of(pod)
         worker = self.workers.get(uid)
@@ -376,42 +426,46 @@ class Kubelet(Actor):
             worker.gone()
 
     def _on_worker_finished(self, uid: str) -> None:
+        """React to a worker that has removed its pod's containers and volumes."""
         if SOURCE in annotations_of(self.workers[uid].pod):
-            return  # a static pod that has ended stays so
-        there = self._pods.indexer.get(key_of(self.workers[uid].pod))
-        if there is None or uid_of(there) != uid:  # gone, or a namesake has its place
+            return  # A static pod is never deleted, so its worker is kept.
+        current = self._pods.indexer.get(key_of(self.workers[uid].pod))
+        # The pod was deleted, and perhaps replaced by another one with the same name.
+        if current is None or uid_of(current) != uid:
             self._forget_pod(uid)
         if self._eviction.conditions:
-            self._agent.look()
+            self._report_node()  # The freed resources may end the pressure.
         for worker in self.workers.values():
-            worker.room()
+            worker.retry_resize()
 
     def _forget_pod(self, uid: str) -> None:
         del self.workers[uid]
         self._life.runtime.remove_logs(uid)
 
-    def _end_orphans(self) -> None:
+    def _clean_up_orphans(self) -> None:
         """Remove containers and logs of deleted pods that an earlier run of this kubelet has left.
 
         Source: ``HandlePodCleanups``, ``evictPodLogsDirectories``.
         """
         # A pod may have mounted its volumes without getting a sandbox.
+        # Its namespace and name are unknown then, so the UID stands in for the name.
         names = {uid: ("", uid) for uid in self._life.claims}
         for sandbox in self._life.runtime.sandboxes():
             names[sandbox.pod_uid] = sandbox.namespace, sandbox.name
         for uid, (namespace, name) in names.items():
             if uid in self.workers:
                 continue
+            # A worker for a minimal pod that is already deleted does the ordinary cleanup.
             metadata = {"name": name, "namespace": namespace, "uid": uid}
             spec: Object = {"containers": [], "terminationGracePeriodSeconds": 1}
             worker = PodWorker(self._context, {"metadata": metadata, "spec": spec})
             worker.gone()
-            self._begin_worker(worker)
+            self._start_worker(worker)
         for uid in self._life.runtime.logged_pods():
             if uid not in self.workers:
                 self._life.runtime.remove_logs(uid)
 
-    def _others(self, pod: Object) -> list[Object]:
+    def _other_allocated_pods(self, pod: Object) -> list[Object]:
         """Return the other pods of the node with their allocated resources."""
         return [other.allocated for other in self._running_workers() if other.uid != uid_of(pod)]
 
@@ -423,24 +477,29 @@ class Kubelet(Actor):
         node = self._node() or {"metadata": {"name": self.config.node}}
         rejection = self._admission_rejection(pod, node)
         if rejection is not None and rejection.reason == "NodeAffinity":
-            # A label may be newer than what has been seen of the node. The pod would fail for
-            # nothing (https://github.com/kubernetes/kubernetes/issues/93338).
+            # The cached Node may lack a label that the scheduler has seen. A rejection is final, so
+            # read the Node again (https://github.com/kubernetes/kubernetes/issues/93338).
             with suppress(ApiError, ClientError):
                 node = await self._client.resource("nodes").get(self.config.node)
             rejection = self._admission_rejection(pod, node)
-        if rejection is None or not rejection.reason.startswith("OutOf") or not is_critical(pod):
-            return rejection
-        return None if self._make_room(pod) else rejection
+        # The reasons for a lack of resources are OutOfcpu, OutOfmemory, OutOfpods and so on.
+        lacks_resources = rejection is not None and rejection.reason.startswith("OutOf")
+        if lacks_resources and is_critical(pod) and self._preempt_for(pod):
+            return None
+        return rejection
 
     def _admission_rejection(self, pod: Object, node: Object) -> Rejection | None:
-        others, allocatable = self._others(pod), allocatable_of(self.config)
+        """Return the reason why a pod does not fit on the node without preemption, or None."""
+        others, allocatable = self._other_allocated_pods(pod), allocatable_of(self.config)
         check = partial(admit, pod, node, others, features=self._life.runtime.features)
         # Preemption cures only a lack of resources, so other reasons come first for a critical pod.
-        if is_critical(pod) and (rejection := check(dict.fromkeys(allocatable, "1P"))):
-            return rejection
+        if is_critical(pod):
+            rejection = check(dict.fromkeys(allocatable, _UNLIMITED))
+            if rejection is not None:
+                return rejection
         return check(allocatable)
 
-    def _make_room(self, pod: Object) -> bool:
+    def _preempt_for(self, pod: Object) -> bool:
         """Preempt less important pods for a critical one; return whether that makes enough room."""
         others = [other.allocated for other in self._running_workers() if other.runs_on]
         missing = missing_for(pod, others, allocatable_of(self.config))
@@ -451,20 +510,34 @@ class Kubelet(Actor):
         return bool(victims) or not missing
 
     def _pending_resize_of(self, pod: Object) -> PendingResize | None:
-        """Return why a pod cannot be resized now, after the resizes that come before its own."""
+        """Return the reason why a pod cannot be resized in place yet; None if it can."""
         workers, allocatable = self._running_workers(), allocatable_of(self.config)
-        pods = {worker.uid: worker.allocated for worker in workers}
-        waiting = [one.pod for one in workers if one.runs_on and pods[one.uid] is not one.pod]
-        waiting.sort(key=lambda one: resize_order(one, pods[uid_of(one)], self._statuses.get(one)))
-        for earlier in takewhile(lambda one: uid_of(one) != uid_of(pod), waiting):
-            others = (other for uid, other in pods.items() if uid != uid_of(earlier))
+        # `worker.pod` is the desired pod, and `worker.allocated` has the resources that the node
+        # has granted to it. They are the same object unless a resize is waiting.
+        allocated = {worker.uid: worker.allocated for worker in workers}
+        resizing = [
+            worker.pod
+            for worker in workers
+            if worker.runs_on and allocated[worker.uid] is not worker.pod
+        ]
+        resizing.sort(
+            key=lambda other: resize_order(
+                other, allocated[uid_of(other)], self._statuses.get(other)
+            )
+        )
+        # Count the resizes that have precedence as granted, if they fit.
+        for earlier in resizing:
+            if uid_of(earlier) == uid_of(pod):
+                break
+            others = (other for uid, other in allocated.items() if uid != uid_of(earlier))
             if pending_resize(earlier, others, allocatable) is None:
-                pods[uid_of(earlier)] = earlier
-        pods.pop(uid_of(pod), None)
-        pending = pending_resize(pod, pods.values(), allocatable)
+                allocated[uid_of(earlier)] = earlier
+        allocated.pop(uid_of(pod), None)
+        pending = pending_resize(pod, allocated.values(), allocatable)
         if pending is None:
+            # This resize may free resources that another one waits for.
             for worker in workers:
-                worker.room()
+                worker.retry_resize()
         return pending
 
     def _container_ended(self, pod_uid: str) -> None:

@@ -159,7 +159,7 @@ class PodWorker:
             self._drop_work()
             self.wake()
 
-    def room(self) -> None:
+    def retry_resize(self) -> None:
         """Retry a pending resize, because another pod has left the node or was resized."""
         if self._resizer.pending is not None:
             self.wake()

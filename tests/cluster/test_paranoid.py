@@ -60,7 +60,7 @@ def test_a_cluster_does_the_same_without_sharing() -> None:
 
 def test_who_changes_a_shared_object_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """A kubelet that relabels the pods it holds misleads others, if and only if they share them."""
-    monkeypatch.setattr(Kubelet, "_take", careless(Kubelet._take))
+    monkeypatch.setattr(Kubelet, "_on_pod_changed", careless(Kubelet._on_pod_changed))
 
     # A seed of its own: what was changed stays so for whoever decodes the same bytes later.
     shared = run(4, paranoid=False, seconds=2.0)

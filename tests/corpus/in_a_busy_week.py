@@ -50,7 +50,7 @@ PLANTED: Final = (
         apply=edited(
             Edit(
                 "kactors.node.kubelet",
-                "Kubelet._take",
+                "Kubelet._on_pod_changed",
                 "if worker is None:",
                 "if worker is None and 'deletionTimestamp' in pod['metadata']:\n"
                 "        return\n"
@@ -246,7 +246,7 @@ PLANTED: Final = (
         apply=edited(
             Edit(
                 "kactors.node.kubelet",
-                "Kubelet._take",
+                "Kubelet._on_pod_changed",
                 "if worker is None:\n        self",
                 "if worker is None and pod['status'].get('phase') == 'Running':\n        return\n"
                 "    if worker is None:\n        self",
