@@ -325,7 +325,7 @@ LEASES = (
         source="textbook",
         invariant="the keys of a lease end with it",
         apply=_edit(
-            "server.store:Store._lease_expire",
+            "server.store:Store._apply_lease_expire",
             "self._end_lease(lease)",
             "self.lessor.revoke(lease)",
         ),

@@ -1,4 +1,14 @@
-"""The gRPC front end of a member, as an actor."""
+"""The gRPC front end of an etcd member, through which etcdctl and other real clients connect.
+
+A member (`kactors.etcd.server.member`) is an actor that understands only kactors' own messages. The
+front end is a second actor on the same host, which listens at the member's client URLs. Each
+service module of this package (`kv`, `watch` and so on) provides gRPC methods that translate a call
+into messages, and a `Backend` sends these to the member.
+
+As in etcd, the same port also serves plain HTTP *pages*: ``/health``, ``/version`` and
+``/metrics``. They are available over HTTP/1.1 and HTTP/2, whereas gRPC always uses HTTP/2. The
+first bytes of a connection show which protocol the client speaks.
+"""
 
 from collections import deque
 from collections.abc import Callable
@@ -14,16 +24,16 @@ from kactors.etcd.grpc.config import ClientUrl, FrontConfig
 from kactors.etcd.grpc.http import Pages
 from kactors.runtime import sleep
 from kactors.transport.envelope import Address
-from kactors.transport.grpc import GrpcServer
+from kactors.transport.grpc import GrpcServer, Method
 from kactors.transport.http.server import HttpConnection, HttpLimits
 from kactors.transport.http2.carrier import ENDINGS
 from kactors.transport.http2.frames import PREFACE, LatePings
 from kactors.transport.streams.base import BegunStream, ByteStream, StreamError
 from kactors.transport.streams.functions import listen
 
-_RETRY_SECONDS: Final = 1.0
-#: Bytes needed to distinguish the HTTP/2 preface from an HTTP/1.1 request.
-_TELLING_BYTES: Final = 3
+_LISTEN_RETRY_SECONDS: Final = 1.0
+#: The HTTP/2 preface begins with ``PRI``, and no method of HTTP/1.1 does.
+_PROTOCOL_BYTES: Final = 3
 _PAGE_LIMITS: Final = HttpLimits(head_bytes=1 << 16, body_bytes=1 << 16)
 
 
@@ -31,17 +41,19 @@ class EtcdFront(Actor):
     """Serves etcd clients over gRPC, by forwarding their requests to one member.
 
     Args:
+        config: the member's name, the URLs to listen at, and the limits.
         log: called with messages for the administrator.
 
     Attributes:
-        bugs: the latest 100 unexpected exceptions that have ended a call or a connection.
+        bugs: the latest 100 unexpected exceptions. Each has ended only one call or connection, and
+            is kept here so that tests can detect it.
     """
 
     def __init__(self, config: FrontConfig, *, log: Callable[[str], None] | None = None) -> None:
         self.config = config
         self.bugs: deque[Exception] = deque(maxlen=100)
         self._log = log or _ignore
-        self._clients = 0
+        self._connection_count = 0
 
     async def on_start(self) -> None:
         """Start to listen."""
@@ -54,20 +66,25 @@ class EtcdFront(Actor):
             progress_seconds=config.progress_seconds,
         )
         services = (kv, watch, lease, cluster, maintenance, auth, lock, election, http)
-        methods = dict(pair for service in services for pair in service.methods(backend))
+        methods: dict[str, Method] = {}  # by the path of the gRPC method
+        for service in services:
+            methods.update(service.methods(backend))
         self._pages = Pages(self, member)
-        self._server = GrpcServer(methods, on_bug=self._note_bug, pages=self._pages.answer)
-        # Clients in Go ping after nearly every answer. Answering each at once took a quarter of the
-        # leader's time under `etcdctl check perf`.
+        self._server = GrpcServer(methods, on_bug=self._record_bug, pages=self._pages.answer)
+        # Clients in Go ping after nearly every answer. Acknowledging each ping at once costs a
+        # quarter of the leader's time under `etcdctl check perf`, so `LatePings` delays that.
         self._server.pings = LatePings()
         self.start_soon(self._server.pings.run, name="pings")
         for url in config.urls:
             self.start_soon(self._serve_at, url, name=f"clients at {url}")
 
     async def _serve_at(self, url: ClientUrl) -> None:
-        """Accept clients at one URL; retry while the address is in use."""
+        """Accept clients at one URL, and close connections beyond ``config.clients_max``.
+
+        Listening is retried until it succeeds, because the address may still be in use.
+        """
         tls = self.config.tls if url.scheme == "https" else None
-        logged = False
+        logged = False  # Only the first failure is logged.
         while True:
             try:
                 listener = await listen(url.port, host=url.host, tls=tls)
@@ -76,13 +93,13 @@ class EtcdFront(Actor):
                 if not logged:
                     logged = True
                     self._log(f"clients of etcd cannot be served at {url} yet: {problem}")
-                await sleep(_RETRY_SECONDS)
+                await sleep(_LISTEN_RETRY_SECONDS)
         self._log(f"clients of etcd are served at {url}")
         try:
             while True:
                 stream = await listener.accept()
-                if self._clients < self.config.clients_max:
-                    self._clients += 1
+                if self._connection_count < self.config.clients_max:
+                    self._connection_count += 1
                     self.start_soon(self._serve, stream, name="client of etcd")
                 else:
                     await stream.aclose()
@@ -93,33 +110,37 @@ class EtcdFront(Actor):
         """Serve one client connection, by HTTP/2 or HTTP/1.1."""
         try:
             await stream.do_handshake()
-            user = _name_in(stream.certificate) if self.config.users_by_certificate else ""
+            # With client certificates, a call without a token is made as the certificate's user.
+            user = _common_name_of(stream.certificate) if self.config.users_by_certificate else ""
             first = await stream.receive_some()
-            while first and len(first) < _TELLING_BYTES:
-                first += (more := await stream.receive_some())
-                if not more:
+            while first and len(first) < _PROTOCOL_BYTES:
+                more = await stream.receive_some()
+                if not more:  # The client has closed the connection.
                     break
-            if first[:_TELLING_BYTES] != PREFACE[:_TELLING_BYTES]:
-                begun = BegunStream(stream, first)
+                first += more
+            if first[:_PROTOCOL_BYTES] != PREFACE[:_PROTOCOL_BYTES]:
+                # The HTTP/1.1 server must read the bytes that were consumed above, too.
+                whole_stream = BegunStream(stream, first)
                 wall_ns = self.host.clock.wall_ns
-                await HttpConnection(begun, self._pages.serve, _PAGE_LIMITS, wall_ns).run()
+                await HttpConnection(whole_stream, self._pages.serve, _PAGE_LIMITS, wall_ns).run()
                 return
-            why = await self._server.serve(stream, peer=stream.peer, user=user, first=first)
-            if why:
-                self._log(f"{stream.peer} was cut off: {why}")
-        except ENDINGS as problem:
+            # The result is empty unless the client has violated the protocol.
+            reason = await self._server.serve(stream, peer=stream.peer, user=user, first=first)
+            if reason:
+                self._log(f"{stream.peer} was cut off: {reason}")
+        except ENDINGS as problem:  # The client has gone, or the network has failed.
             self._log(f"{stream.peer}: {problem}")
         except Exception as bug:  # noqa: BLE001 - one client must not end the others
-            self._note_bug(bug)
+            self._record_bug(bug)
         finally:
-            self._clients -= 1
+            self._connection_count -= 1
 
-    def _note_bug(self, bug: Exception) -> None:
+    def _record_bug(self, bug: Exception) -> None:
         self.bugs.append(bug)
         self._log(f"a client was failed: {type(bug).__name__}: {bug}")
 
 
-def _name_in(certificate: bytes | None) -> str:
+def _common_name_of(certificate: bytes | None) -> str:
     """Return the common name in a certificate, which etcd uses as the user name."""
     if certificate is None:
         return ""

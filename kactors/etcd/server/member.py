@@ -1,15 +1,28 @@
 """One member of an etcd cluster, as an actor.
 
-Theory of operation
-===================
+The member opens its disk (`open_storage`), builds its *parts*, and carries Raft messages between
+them and the other members. The parts do the work:
 
-The member actor opens its disk (`startup`), connects its parts, and carries messages between them
-and the other members. The parts do the work: the `Driver` runs Raft, the `Applier` changes the
-store, `LeaseKeeper`, `WatchServer` and `Upkeep` react to applied entries. The services, which are
-base classes of the member, handle the requests of clients.
+* `Raft` is the consensus algorithm, without any I/O. The `Driver` runs it: it ticks its clock,
+  writes its log to the disk, and calls the methods under "Callbacks of the driver" below.
+* The `Applier` applies committed entries to the store, which holds the keys, the leases and the
+  list of members.
+* `LeaseKeeper` expires leases, `WatchServer` sends watch events, and `Upkeep` takes snapshots and
+  truncates the log. Each has a method ``follow``, which brings it up to date with the store.
+* `Reconfiguration` adds and removes members.
 
-A member acknowledges nothing that a crash of its host may lose. When its disk fails it ends, and
-its host's process with it (`MEMBER_POLICY`): it is unknown then what the disk holds.
+Clients' requests are handled by the *services*, which are the base classes of `EtcdMember`. Their
+common base, `MemberBase`, provides ``config`` and ``parts``, and the methods ``write`` (for
+commands) and ``enter`` (for changes of members), which append to the log and wait for the result.
+In this module, `handles` marks the handler of a one-way message, and `serves` that of a request.
+
+A member acknowledges nothing that a crash of its host may lose. When its disk fails it stops, and
+so does its host's process (`MEMBER_POLICY`), because the contents of the disk are then unknown.
+
+A member with an empty disk is either new or has lost its data. In the second case it must not vote,
+because it has forgotten its earlier votes and entries. To find out, it asks the others whether it
+has run before (`HasStarted`). They know, because each member *publishes* its client URLs in the
+replicated list of members after its start.
 """
 
 from collections.abc import Sequence
@@ -53,15 +66,19 @@ from kactors.runtime import open_nursery, sleep
 from kactors.transport.envelope import Address
 from kactors.wire import maker
 
-#: A member that fails takes its host's process along; its supervisor starts it again.
+#: A failed member is not restarted within its process. The process ends, and is started again.
 MEMBER_POLICY: Final = RestartPolicy(intensity=0)
 
+#: The maximum size of the committed entries that are being applied at one time.
 _APPLYING_BYTES_MAX: Final = 1 << 20
-#: Entries on their way to one member that it has not acknowledged.
+#: The maximum size of the entries that were sent to one follower and are not acknowledged yet.
 _INFLIGHT_BYTES_MAX: Final = 8 << 20
-_PUBLISH_SECONDS: Final = 2.0
-_REMOVED_SECONDS: Final = 1.0
-_make_mail: Final = maker(PeerMessages)
+#: The timeout of a request to another member.
+_PEER_TIMEOUT_SECONDS: Final = 2.0
+#: The time for which a member keeps running after it was removed from the cluster.
+_STOP_DELAY_SECONDS: Final = 1.0
+#: A faster constructor of `PeerMessages`, which is needed for every Raft message.
+_make_peer_messages: Final = maker(PeerMessages)
 
 
 class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
@@ -70,30 +87,33 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
     Deploy it with `MEMBER_POLICY`.
     """
 
+    #: The addresses of the members, by member ID.
     _addresses: dict[int, Address]
+    #: The number of consecutive ticks without a known leader.
     _leaderless_ticks = 0
-    #: Whether the cluster was there before what this member's disk holds; None while that is not
-    #: known, and for good if the disk was not empty.
-    _joins: bool | None = None
+    #: Set only if the member starts with an empty disk: True once it knows that the cluster exists
+    #: already, and False while it may be founding the cluster. Otherwise it stays None.
+    _cluster_existed: bool | None = None
 
-    # Living -----------------------------------------------------------------------------------
+    # Start and stop ---------------------------------------------------------------------------
 
     async def on_start(self) -> None:
         """Open the disk and start all parts; requests are refused until then."""
         self.process = self.host.hardware.start_process(self.name)
-        self._charged = (0, 0)
+        self._charged_index = 0  # see `_charge_applied`
+        self._charged_bytes = 0
         self._addresses = {}
         self._record_member_addresses(self.config.members())
-        self.start_soon(self._live, name="member")
+        self.start_soon(self._run, name="member")
 
-    async def _live(self) -> None:
+    async def _run(self) -> None:
         """Open the storage, and run the member's tasks."""
         storage = await open_storage(self, self.config, self._log, self._note_empty_disk)
-        parts = self._put_together(storage)
+        parts = self._build_parts(storage)
         self._parts = parts
         self._members_changed()
         self._notify_applied()
-        head = storage.head
+        head = storage.head  # the IDs on the disk, and the number of this start
         self._log(
             f"member {head.member_id:x} of cluster {head.cluster_id:x}, start {head.boot}: "
             f"log [{storage.log.first_index}, {storage.log.last_index}]"
@@ -105,11 +125,12 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
             nursery.start_soon(parts.upkeep.run, name="upkeep")
             nursery.start_soon(self._publish, name="publish")
             if self.config.preallocate:
+                # Allocates the next file of the write-ahead log in advance.
                 nursery.start_soon(storage.wal.keep_prepared, name="segments")
             if self.config.corruption_seconds:
-                nursery.start_soon(self._look_for_corruption, name="corruption")
+                nursery.start_soon(self._check_for_corruption, name="corruption")
 
-    def _put_together(self, storage: MemberStorage) -> Parts:
+    def _build_parts(self, storage: MemberStorage) -> Parts:
         """Build the member's components on the opened storage."""
         config, head = self.config, storage.head
         store = storage.store
@@ -119,7 +140,8 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
                 member=head.member_id,
                 boot=head.boot,
                 chance=self._election_random,
-                joining=True,  # whether a blank disk may be was decided when it was prepared
+                # This permits an empty log. `open_storage` has already dealt with an empty disk.
+                joining=True,
                 election_ticks=config.election_ticks,
                 heartbeat_ticks=config.heartbeat_ticks,
                 max_applying_bytes=_APPLYING_BYTES_MAX,
@@ -157,6 +179,7 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
         )
 
     def _election_random(self, term: int, attempt: int) -> Rng:
+        """Return the random numbers for one election timeout; the seed of a run fixes them."""
         return self.random("election", term, attempt)
 
     async def on_stop(self) -> None:
@@ -176,18 +199,22 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
         address = self._addresses.get(member)
         if address is not None:
             head = self.parts.driver.storage.head
-            for part in batches(messages) if len(messages) > 1 else (tuple(messages),):
-                self.send(address, _make_mail(head.cluster_id, head.member_id, member, part))
+            # `batches` limits the size of a network message. A single message skips that work.
+            groups = batches(messages) if len(messages) > 1 else (tuple(messages),)
+            for part in groups:
+                self.send(
+                    address, _make_peer_messages(head.cluster_id, head.member_id, member, part)
+                )
 
     def role_changed(self) -> None:
-        """Log the new leader."""
+        """Tell the lease keeper that the role or the leader has changed, and log it."""
         raft = self.parts.driver.raft
         self.parts.leases.follow()
         leader = "no member" if raft.leader is None else f"{raft.leader:x}"
         self._log(f"{raft.role.value} in term {raft.term}, led by {leader}")
 
     def applied(self) -> None:
-        """Notify all services that entries were applied."""
+        """Bring all parts up to date after entries were applied to the store."""
         parts = self.parts
         parts.leases.follow()
         parts.watches.follow()
@@ -195,20 +222,22 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
         self._notify_applied()
         if parts.driver.applier.members_changed:
             self._members_changed()
-        if self.process.limited:
+        if self.process.limited:  # Only simulated hosts with limits account for CPU and memory.
             self._charge_applied()
 
     def _charge_applied(self) -> None:
-        """Charge the size of the store, and the writes that a follower has applied.
+        """Charge the simulated host for the store's memory, and for a follower's new writes.
 
-        The leader has charged them as requests.
+        A leader pays for the CPU time of a write when it handles the request.
         """
         driver, store = self.parts.driver, self.parts.store
-        index, size = self._charged
-        self._charged = store.applied_index, driver.applier.applied_bytes
-        if index and not driver.leads():
-            seconds = (store.applied_index - index) * costs.ETCD_WRITE
-            seconds += (driver.applier.applied_bytes - size) * costs.ETCD_WRITE_BYTE
+        previous_index, previous_bytes = self._charged_index, self._charged_bytes
+        self._charged_index = store.applied_index
+        self._charged_bytes = driver.applier.applied_bytes
+        # The first call only sets the baseline, since the store has entries from before the start.
+        if previous_index and not driver.leads():
+            seconds = (self._charged_index - previous_index) * costs.ETCD_WRITE
+            seconds += (self._charged_bytes - previous_bytes) * costs.ETCD_WRITE_BYTE
             self.process.charge(seconds, "writes of etcd")
         self.process.resize(costs.ETCD_BYTES + store.mvcc.size_bytes, "its database")
 
@@ -231,36 +260,39 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
             return
         self._leaderless_ticks += 1
         if self._leaderless_ticks >= 2 * self.config.election_ticks:
-            parts.watches.end_all()  # again and again: also those that have come since
+            # Clients then resume their watches at a member that has a leader. This is repeated at
+            # each tick, to end the watches that were opened since.
+            parts.watches.end_all()
 
     def _members_changed(self) -> None:
         """Update the addresses of all members; stop permanently if this one was removed."""
         parts = self.parts
         parts.driver.applier.members_changed = False
         membership = parts.store.membership
-        me = parts.driver.raft.member
-        # A state from before this member was added may have an old address of the leader, which
-        # would then get no answers, and so never send the new one.
-        if membership.get(me) is not None:
+        own_id = parts.driver.raft.member
+        # While this member replays the log from before it was added, the list may have an old
+        # address of the leader. Replies would go there, so the leader would never send the rest.
+        if membership.get(own_id) is not None:
             self._record_member_addresses(membership.members)
         for member in membership.removed:
             self._addresses.pop(member, None)
-        if me in membership.removed:
-            self.start_soon(self._end_as_removed, me, name="removed")
+        if own_id in membership.removed:
+            self.start_soon(self._end_as_removed, own_id, name="removed")
 
-    async def _end_as_removed(self, me: int) -> None:
+    async def _end_as_removed(self, own_id: int) -> None:
         """End after a delay, as in etcd.
 
         A leader must still tell the others that its removal is committed. Otherwise the last member
         of two would wait for its vote for ever.
         """
         self._log("the cluster has removed this member: it ends")
-        await sleep(_REMOVED_SECONDS)
+        await sleep(_STOP_DELAY_SECONDS)
         raise MemberRemoved(
-            f"member {me:x} was removed from the cluster: empty its disk and add it anew"
+            f"member {own_id:x} was removed from the cluster: empty its disk and add it again"
         )
 
     def _is_member(self, host: str) -> bool:
+        """Return whether a member runs on a host; `AuthService` trusts such senders."""
         return any(address.host == host for address in self._addresses.values())
 
     def _record_member_addresses(self, members: Sequence[Member]) -> None:
@@ -269,7 +301,7 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
                 url = MemberUrl.parse(member.peer_urls[0])
                 self._addresses[member.id] = url.address
                 if url.host != self.host.name:
-                    self._learn(url)
+                    self._learn(url)  # tells the host's transport where the peer is
 
     # Messages of other members ----------------------------------------------------------------
 
@@ -285,29 +317,30 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
         driver = self._parts.driver
         head = driver.storage.head
         if (batch.cluster_id, batch.target) != (head.cluster_id, head.member_id):
-            return
+            return  # The messages are for another cluster, or for an earlier member on this host.
         known = self._addresses.get(batch.sender)
         if known is None and batch.sender not in self._parts.store.membership.removed:
-            # Until it has the log, a member that joins knows no member that was replaced.
+            # A member learns of new peers from the log, which such a peer may be sending to it.
             known = self._addresses[batch.sender] = sender
         if known is not None and known.host != sender.host:
-            return
+            return  # The sender uses the ID of a member on another host.
         driver.step(batch.messages, batch.sender)
 
-    def _note_empty_disk(self, joins: bool) -> None:
-        self._joins = joins
+    def _note_empty_disk(self, cluster_existed: bool) -> None:
+        self._cluster_existed = cluster_existed
 
     @serves
     def on_has_started(self, request: HasStarted) -> Started:
-        """Return whether this member knows that another one has run before.
+        """Tell a member with an empty disk whether it has run before.
 
         Raises:
-            MemoryLost: this member is joining, or recovering from a lost disk, so it does not know.
+            MemoryLost: this member cannot know, because it is joining or has lost its own disk.
             NoLeader: this member's disk is not open yet.
         """
-        if self._joins:
+        if self._cluster_existed:
             raise MemoryLost
-        if self._parts is None and self._joins is False:
+        if self._parts is None and self._cluster_existed is False:
+            # Founding members wait for each other's answers, so this one cannot wait for its parts.
             return Started(started=False)
         parts = self.parts
         if parts.driver.raft.recovering:
@@ -315,7 +348,8 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
         membership = parts.store.membership
         member = membership.get(request.member_id)
         removed = request.member_id in membership.removed
-        return Started(removed or (member is not None and bool(member.client_urls)))
+        has_published = member is not None and bool(member.client_urls)
+        return Started(started=removed or has_published)
 
     @serves
     async def on_publish(self, request: Publish) -> MembersResponse:
@@ -325,37 +359,43 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
         return answer
 
     async def _publish(self) -> None:
-        """Publish this member's name and client URLs after its start."""
+        """Ask the leader to record this member's name and client URLs, until the store has them."""
         while True:
             driver = self.parts.driver
             raft = driver.raft
-            known = self.parts.store.membership.get(raft.member)
+            stored = self.parts.store.membership.get(raft.member)
             url = self.config.url
-            me = Member(raft.member, self.config.name, (url,), (url, *self.config.client_urls))
-            if known is not None and (known.name, known.client_urls) == (me.name, me.client_urls):
+            published = Member(
+                raft.member, self.config.name, (url,), (url, *self.config.client_urls)
+            )
+            if stored is not None and (stored.name, stored.client_urls) == (
+                published.name,
+                published.client_urls,
+            ):
                 return
             leader = None if raft.leader is None else self._addresses.get(raft.leader)
-            if known is not None and leader is not None:
-                with suppress(RequestError, EtcdError):  # then it is asked again
-                    await self.request(leader, Publish(me), timeout=_PUBLISH_SECONDS)
+            if stored is not None and leader is not None:
+                with suppress(RequestError, EtcdError):  # The loop tries again.
+                    await self.request(leader, Publish(published), timeout=_PEER_TIMEOUT_SECONDS)
             await sleep(self.config.tick_seconds)
 
-    async def _look_for_corruption(self) -> None:
-        """Compare the members' hashes at regular intervals, as leader."""
+    async def _check_for_corruption(self) -> None:
+        """As leader, compare the members' hashes at intervals; a mismatch sets an alarm."""
         while True:
             await sleep(self.config.corruption_seconds)
             parts = self.parts
             if not parts.driver.leads():
                 continue
-            peers = [m.id for m in parts.store.membership.members if m.id != parts.store.member_id]
+            members = parts.store.membership.members
+            peers = [member.id for member in members if member.id != parts.store.member_id]
             try:
-                differing = await compare_hashes(parts.store, peers, self._ask_hash, self.write)
+                differing = await compare_hashes(parts.store, peers, self._request_hash, self.write)
             except EtcdError:
                 continue
             for peer in differing:
                 self._log(f"member {peer:x} holds other data: alarm CORRUPT")
 
-    async def _ask_hash(self, peer: int, request: HashKV) -> HashKVResponse:
-        if peer not in self._addresses:  # removed while the others were asked
+    async def _request_hash(self, peer: int, request: HashKV) -> HashKVResponse:
+        if peer not in self._addresses:  # It was removed during the comparison.
             raise MemberNotFound
-        return await self.request(self._addresses[peer], request, timeout=_PUBLISH_SECONDS)
+        return await self.request(self._addresses[peer], request, timeout=_PEER_TIMEOUT_SECONDS)

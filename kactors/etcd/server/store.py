@@ -1,18 +1,22 @@
-"""The replicated state machine: applies committed commands, with the same result on every member.
+"""The replicated state machine of etcd, which applies committed commands.
 
-Theory of operation
-===================
+Each member has one `Store`. Raft decides the order of the log's entries, and the member passes each
+committed entry to `Store.apply`. An entry contains one `Command`, and `_HANDLERS` at the end of
+this module names the method for each type of command. Nothing here waits or does I/O.
 
-`Store.apply` takes the entries of the log one by one. The result depends only on them, so that
-every member has the same state at the same index; only the headers of responses name the member
-itself. The applied index is part of the state: it changes in the same call as the data and is part
-of the same snapshot, and an entry at or below it is not applied again.
+Two counters must not be confused. The *index* numbers the entries of the Raft log. The *revision*
+is etcd's version of the keys, which only entries that change a key increase.
 
-A command that cannot be executed changes nothing, and returns an `EtcdError` instead of raising it:
-a refusal is a regular result, which is the same on every member.
+The result depends only on the entries, so that every member has the same state at the same index;
+only the headers of responses name the member itself. The applied index is part of the state: it
+changes in the same call as the data and is part of the same snapshot, and an entry at or below it
+is not applied again.
 
-The order of a member's start: `adopt` the newest snapshot (`kactors.etcd.server.snapshot`), then
-apply every entry after its index.
+A command that cannot be executed changes nothing, and `Store.apply` returns an `EtcdError` instead
+of raising it: a refusal is a regular result, which is the same on every member.
+
+A member that starts calls `Store.adopt` with its newest snapshot (`kactors.etcd.server.snapshot`),
+and then applies every entry after the snapshot's index.
 
 Source: ``server/etcdserver/apply`` of etcd.
 """
@@ -57,6 +61,7 @@ from kactors.etcd.server.membership import Membership
 from kactors.etcd.server.txn import Writer, is_read_only
 from kactors.wire import maker
 
+#: A faster constructor of `Header`, which is needed for every response.
 _make_header: Final = maker(Header)
 
 #: The commands that a log entry can contain.
@@ -74,6 +79,7 @@ Command: TypeAlias = (
     | AuthCommand
     | Authorized
 )
+#: The results of these commands.
 Answer: TypeAlias = (
     PutResponse
     | DeleteRangeResponse
@@ -88,7 +94,7 @@ Answer: TypeAlias = (
     | EtcdError
 )
 
-#: Written when revisions are skipped.
+#: The key that `AdvanceRevision` writes. Real etcd has no such key.
 REVISION_KEY: Final = b"kactors/revision"
 
 
@@ -99,10 +105,14 @@ class Store:
         cluster_id: the cluster ID in response headers.
         member_id: the member ID in response headers.
         applied_index: the index of the last applied entry.
-        applied_term: the term of that entry.
-        lessor: the leases.
-        alarms: the active alarms.
+        applied_term: the Raft term of that entry.
+        mvcc: the keys with their history. The changes of a command become a new revision when
+            `Mvcc.commit` is called. Until then, ``mvcc.read_revision`` is the revision that they
+            will get, and ``mvcc.revision`` is still the previous one.
+        lessor: the leases, and the keys that are attached to them.
+        alarms: the active alarms, such as NOSPACE, under which writes are refused.
         auth: users, roles and permissions.
+        membership: the members of the cluster. The member's `Applier` changes them, not `apply`.
         watchers: the watches of this member, which are not replicated.
     """
 
@@ -123,6 +133,7 @@ class Store:
         self.auth = AuthState()
         self.membership = Membership()
         self.watchers = Watchers(self.mvcc, self.header, watch_limits)
+        # Executes ranges, puts, deletions and transactions on the keys and the leases.
         self._writer = Writer(self.mvcc, self.lessor, self.header)
 
     def header(self, revision: int) -> Header:
@@ -153,18 +164,21 @@ class Store:
     def apply(
         self, index: int, term: int, command: Command, *, answered: bool = True
     ) -> Answer | None:
-        """Apply the log entry at ``index``.
+        """Apply the log entry at ``index``, which must follow the last applied one.
 
         Args:
+            term: the Raft term of the entry.
             command: the content of the entry.
-            answered: whether the response is needed; on followers it can be omitted.
+            answered: whether a client of this member waits for the response. If not, the response
+                of a put or a transaction is not built, which saves time on followers.
 
         Returns:
-            The response; None if the entry was already applied, possibly before a restart.
+            The response, or the error with which the command is refused. None if no response was
+                built, or if the entry was already applied, possibly before a restart.
         """
         if index <= self.applied_index:
             return None
-        self.skip(index, term)
+        self.skip(index, term)  # The index advances even if the command is refused.
         try:
             self.alarms.check_writable(command)
             answer: Answer | None = None
@@ -177,7 +191,9 @@ class Store:
             else:
                 answer = _HANDLERS[type(command)](self, command)
         except EtcdError as refusal:
+            # A handler must refuse a command before it changes any key.
             assert self.mvcc.read_revision == self.mvcc.revision, f"half of {command} was done"
+            # The error is a result from here on, and must not keep the stack frames alive.
             return refusal.with_traceback(None)
         changes = self.mvcc.commit()
         if changes:
@@ -185,7 +201,10 @@ class Store:
         return answer
 
     def skip(self, index: int, term: int) -> None:
-        """Record an entry without a command for the store, such as a configuration change."""
+        """Advance the applied index without executing a command.
+
+        The member calls this for entries that have no command, such as a configuration change.
+        """
         if index <= self.applied_index:
             return
         assert index == self.applied_index + 1, (
@@ -196,11 +215,10 @@ class Store:
 
     # Commands ---------------------------------------------------------------------------------
 
-    def _put(self, command: Put) -> PutResponse:
-        """Apply a put command."""
+    def _apply_put(self, command: Put) -> PutResponse:
         return self._writer.put(command)
 
-    def _delete_range(self, command: DeleteRange) -> DeleteRangeResponse:
+    def _apply_delete_range(self, command: DeleteRange) -> DeleteRangeResponse:
         return self._writer.delete_range(command)
 
     def _apply_txn(self, command: Txn) -> TxnResponse:
@@ -217,12 +235,14 @@ class Store:
 
     def _apply_lease_revoke(self, command: LeaseRevoke) -> LeaseRevokeResponse:
         self._end_lease(command.id)
+        # The deletions are not committed yet, and the response must have their revision.
         return LeaseRevokeResponse(self.header(self.mvcc.read_revision))
 
-    def _lease_expire(self, command: LeaseExpire) -> LeaseExpired:
+    def _apply_lease_expire(self, command: LeaseExpire) -> LeaseExpired:
         """Revoke expired leases, each at its own revision.
 
-        Ignored if the leader that proposed it was replaced before the entry was appended.
+        The command is ignored if its entry has another term than the one in which the leases were
+        found expired. The leader has changed in between, and a new leader extends all leases.
         """
         ended = 0
         if command.term == self.applied_term:
@@ -234,10 +254,12 @@ class Store:
         return LeaseExpired(self.header(self.mvcc.revision), ended)
 
     def _end_lease(self, lease: int) -> None:
+        """Remove a lease, and delete the keys that are attached to it."""
         for key in self.lessor.revoke(lease):
-            self.mvcc.delete(KeyRange.of(key, b""))
+            self.mvcc.delete(KeyRange.of(key, b""))  # An empty end means this key alone.
 
     def _apply_lease_checkpoint(self, command: LeaseCheckpoint) -> LeaseCheckpointed:
+        """Record the remaining time of leases, so that a new leader does not renew them fully."""
         for checkpoint in command.checkpoints:
             self.lessor.checkpoint(checkpoint)
         return LeaseCheckpointed(self.header(self.mvcc.revision))
@@ -245,8 +267,11 @@ class Store:
     def _apply_alarm(self, command: Alarm) -> AlarmResponse:
         return AlarmResponse(self.header(self.mvcc.revision), self.alarms.handle(command))
 
-    def _advance_revision(self, command: AdvanceRevision) -> PutResponse:
-        """Skip revisions, and write a key to inform watchers of the new revision."""
+    def _apply_advance_revision(self, command: AdvanceRevision) -> PutResponse:
+        """Skip revisions after a restore from a backup, so that none is used a second time.
+
+        A key is written so that watchers learn of the new revision.
+        """
         self.mvcc.revision = max(self.mvcc.revision, command.revision)
         return self._writer.put(Put(REVISION_KEY, b"%d" % command.revision))
 
@@ -255,6 +280,10 @@ class Store:
         return AuthChanged(self.header(self.mvcc.revision))
 
     def _apply_authorized(self, command: Authorized) -> Answer:
+        """Apply the write inside ``command``, unless users or roles changed since it was checked.
+
+        ``command.revision`` is the version of the users and roles, not a revision of the keys.
+        """
         if command.revision != self.auth.revision:
             raise AuthOldRevision
         self.alarms.check_writable(command.command)
@@ -273,6 +302,7 @@ class Store:
         self.applied_index = other.applied_index
         self.applied_term = other.applied_term
         self.mvcc = other.mvcc
+        # The lessor is kept, because it must record that the old leases have ended.
         self.lessor.replace(other.lessor)
         self.alarms = other.alarms
         self.auth = other.auth
@@ -281,17 +311,18 @@ class Store:
         self._writer = Writer(self.mvcc, self.lessor, self.header)
 
 
+#: The method for each type of command. `AuthCommand` is a union, whose types share one method.
 _HANDLERS: Final[dict[type, Callable[[Store, Any], Answer]]] = {
-    Put: Store._put,
-    DeleteRange: Store._delete_range,
+    Put: Store._apply_put,
+    DeleteRange: Store._apply_delete_range,
     Txn: Store._apply_txn,
     Compact: Store._apply_compact,
     LeaseGrant: Store._apply_lease_grant,
     LeaseRevoke: Store._apply_lease_revoke,
-    LeaseExpire: Store._lease_expire,
+    LeaseExpire: Store._apply_lease_expire,
     LeaseCheckpoint: Store._apply_lease_checkpoint,
     Alarm: Store._apply_alarm,
-    AdvanceRevision: Store._advance_revision,
+    AdvanceRevision: Store._apply_advance_revision,
     Authorized: Store._apply_authorized,
     **dict.fromkeys(get_args(AuthCommand), Store._apply_auth_change),
 }

@@ -167,7 +167,7 @@ def test_who_never_leads_makes_no_progress(monkeypatch: pytest.MonkeyPatch) -> N
 def test_an_assertion_of_a_member_is_a_finding() -> None:
     """A member may not end by itself without a fault that is a reason."""
     with planted(
-        "kactors.etcd.server.store", "Store._put",
+        "kactors.etcd.server.store", "Store._apply_put",
         "return", "assert len(self.mvcc.log) < 9, 'no more'; return",
     ):  # fmt: skip
         violation = run(PLAIN).violation
