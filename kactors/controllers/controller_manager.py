@@ -1,13 +1,20 @@
 """The controller manager, which runs all controllers while it is the leader.
 
-The controllers share the informers of the manager, but each writes under its own identity. They
-exist only while this manager leads, because their state would be outdated otherwise. When the
-manager loses its Lease they are stopped, and the guard of the leader election refuses their
-remaining writes. Upstream's process then exits, and its successor has to wait for the Lease like
-any other candidate.
+A cluster may have several managers, which compete for one Lease. `ControllerManager` is an actor.
+When it wins the election, it starts each controller of the table `CONTROLLERS` as a child actor. To
+add a controller, add a row to that table.
+
+The controllers share the informers of the manager, but each writes under its own service account.
+They exist only for one *term*, which is the time from winning the Lease until losing it, because
+their state would be outdated afterwards. A controller may be in the middle of a write when the term
+ends. So each has a *guard*, a function that its client calls before a write, and that raises an
+error once the Lease has expired.
+
+In Kubernetes, the process exits when it loses the Lease, and competes again after its restart. Here
+it does so with `ManagerConfig.exits`; otherwise the same actor competes again.
 
 Source: kubernetes cmd/kube-controller-manager/app/controllermanager.go, and core.go beside it for
-the limits of requests.
+the rate limits.
 """
 
 from collections.abc import Callable, Mapping
@@ -90,24 +97,28 @@ from kactors.wire import message
 
 NAME: Final = "kube-controller-manager"
 
-#: A new leader sets up its controllers one after another, each with a token of its own. They all
-#: begin to work together, because the shared informers start last. Source: ``Run``.
-_CONTROLLERS_START: Final = Duration(1.1, 0.1)
+#: The seconds from a takeover until the controllers work. Kubernetes sets them up one after
+#: another, but they all begin together, because the shared informers start last. Source: ``Run``.
+_CONTROLLERS_START: Final = Duration(median=1.1, spread=0.1)
 
+_STOP_POLL_SECONDS: Final = 0.05
+
+#: A coverage probe: `sometimes` counts it, and a search reports it if no run has reached it.
 _TAKEN_OVER: Final = "controller manager: a standby has taken over"
 declare(_TAKEN_OVER)
 
 
 @classes.frozen
 class Kind:
-    """A controller that the manager can run.
+    """A row of `CONTROLLERS`: a controller that the manager can run (not a kind of the API).
 
     Attributes:
         factory: creates the controller.
-        account: its service account in ``kube-system``, as in RBAC's bootstrap policy; empty
-            if it writes under the manager's own identity.
-        qps_factor, burst_factor: the factors by which its limit of requests is raised.
-        feature: the feature of `kactors.api.features` without which it does not run.
+        account: its service account in ``kube-system``, as in RBAC's bootstrap policy; empty if it
+            writes under the manager's own identity.
+        qps_factor, burst_factor: multiply the rate limit of its client.
+        feature: the feature of `kactors.api.features` that it requires. The code that builds a
+            `ManagerConfig` leaves the controller out in releases without that feature.
     """
 
     factory: Callable[[ControllerContext], Controller]
@@ -209,10 +220,14 @@ CONTROLLERS: Final[Mapping[str, Kind]] = {
         feature="StorageVersionMigrator",
     ),
 }
-"""By upstream's names."""
+"""The controllers, by their names in kube-controller-manager's ``--controllers``.
+
+Those named ``simulated-*`` are not part of Kubernetes. They stand in for a CSI driver.
+"""
 
 
 def _default_election() -> LeaderElectionConfig:
+    # A manager that stops does not release the Lease, so its successor waits until it expires.
     return LeaderElectionConfig(name=NAME, release_on_cancel=False)
 
 
@@ -221,15 +236,15 @@ class ManagerConfig:
     """The configuration of a manager.
 
     Attributes:
-        client: the addresses of the apiservers, and the manager's identity, which reads all
+        client: the addresses of the API servers, and the manager's own identity, which may read all
             objects.
-        as_account: returns the same under the identity of a service account of ``kube-system``, by
+        as_account: returns the client configuration for a service account of ``kube-system``, given
             the account's name.
-        controllers: the names of the enabled controllers.
+        controllers: the enabled controllers, by name.
         election: the settings of the leader election.
-        minor: the second number of the cluster's release.
+        minor: the minor version of Kubernetes, such as 34 for 1.34.
         exits: whether the manager stops when it loses its Lease, to be restarted by its supervisor.
-        timing: the speed at which the controllers start after a change of leaders.
+        timing: scales the delay of the controllers after a takeover; ``quick`` omits it.
     """
 
     client: ClientConfig
@@ -250,13 +265,13 @@ class ManagerConfig:
 
 @message("controllers.manager-report")
 class ManagerReport:
-    """The state of a manager.
+    """The state of a manager, as the answer to `InspectManager`.
 
     Attributes:
-        leading: whether its controllers run.
+        leading: whether it holds the Lease.
         leader: the identity of the leader, as last read from the Lease.
         terms: the number of times that it became the leader.
-        unsynced: resources whose initial list is not there, each with the last problem.
+        unsynced: the resources whose informers have not synced yet, each with its last error.
     """
 
     leading: bool
@@ -271,10 +286,11 @@ class InspectManager(Request[ManagerReport]):
 
 
 class ControllerManager(Actor):
-    """Runs all controllers as its children while it leads; see the module.
+    """Takes part in the leader election, and runs the controllers as its children while it leads.
 
     Attributes:
-        leading: whether its controllers run.
+        leading: whether it is in a term of leadership.
+        informers: the informers that all controllers share. They outlast a term.
     """
 
     informers: SharedInformerFactory
@@ -283,12 +299,16 @@ class ControllerManager(Actor):
         self.leading = False
         self._config = config
         self._terms = 0
-        self._led_by_another = False
+        self._has_seen_other_leader = False
 
     async def on_start(self) -> None:
         """Start the leader election, without waiting for it."""
-        self.host.hardware.start_process(self.name).resize(costs.MANAGER_BYTES, "the program")
+        # Account for the manager's memory on the simulated host.
+        process = self.host.hardware.start_process(self.name)
+        process.resize(costs.MANAGER_BYTES, "the program")
         client = Client.connect(self, self._config.client)
+        # The identity differs after each reboot of the host and each restart of this actor, so that
+        # a new manager does not take the Lease of its predecessor for its own.
         identity = f"{self.host.name}_{self.host.incarnation}.{self.life.number}"
         self.informers = SharedInformerFactory(client, self.start_soon)
         recorder = EventRecorder(client, self._config.election.name)
@@ -304,28 +324,30 @@ class ControllerManager(Actor):
 
     @property
     def awaits_renewal(self) -> bool:
-        """See `LeaderElector.awaits_renewal`."""
+        """Whether the guard refuses writes although no renewal has failed, as after a pause."""
         return self._elector.awaits_renewal(self.life.system.now())
 
     def _on_new_leader(self, leader: str) -> None:
-        self._led_by_another |= leader not in {"", self._elector.identity}
+        if leader and leader != self._elector.identity:
+            self._has_seen_other_leader = True
 
     async def _run(self) -> None:
         """Take part in leader elections, and run the controllers while leading."""
         while True:
-            await self._elector.run(self._lead)
+            await self._elector.run(self._lead)  # returns when the Lease is lost
             if self._config.exits:
                 self.stop()
                 return
-            await self._until_stopped()
+            await self._wait_for_controllers_to_stop()
 
     async def _lead(self) -> None:
         """Run the controllers for one term of leadership."""
-        sometimes(_TAKEN_OVER, self._led_by_another)
+        sometimes(_TAKEN_OVER, self._has_seen_other_leader)
         self._terms += 1
         self.leading = True
         try:
-            if self._led_by_another and not self._config.timing.quick:
+            # Only a takeover is delayed, not the first start of a cluster.
+            if self._has_seen_other_leader and not self._config.timing.quick:
                 await sleep(_CONTROLLERS_START.draw(self.random("start"), self._config.timing))
             for name, kind in self._config.controllers.items():
                 context = ControllerContext(
@@ -335,17 +357,18 @@ class ControllerManager(Actor):
                     minor=self._config.minor,
                 )
                 self.spawn(partial(kind.factory, context), name)
-            await sleep_forever()
+            await sleep_forever()  # The elector cancels this task when the term ends.
         finally:
             self.leading = False
             for name in self._config.controllers:
                 self.stop_child(name)
 
-    async def _until_stopped(self) -> None:
-        """Wait until all controllers of the last term have stopped: their names are unique."""
+    async def _wait_for_controllers_to_stop(self) -> None:
+        """Wait until the controllers of the last term are gone, so their names can be reused."""
         names = [f"{self.name}/{name}" for name in self._config.controllers]
-        while any(name in self.life.system.cells for name in names):
-            await sleep(0.05)
+        running_actors = self.life.system.cells
+        while any(name in running_actors for name in names):
+            await sleep(_STOP_POLL_SECONDS)
 
     @serves
     def inspect(self, request: InspectManager) -> ManagerReport:
