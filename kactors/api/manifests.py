@@ -1,8 +1,12 @@
-"""The one reader of manifests: files of YAML or JSON with objects of Kubernetes.
+"""The reader of manifests, which are files of YAML or JSON with Kubernetes objects.
 
-Scenarios, charts, operators, what-if questions, chaos experiments and ``kactors apply`` all read
-their objects here, so they accept the same spellings and report a mistake in the same words. What
-each of them then requires of an object, such as a known kind, is its own business.
+Every part of kactors that takes manifests from users reads them with `manifest_entries`, so that
+all accept the same input and report a mistake in the same words. An object is returned as a plain
+dictionary. Only its identifying fields are checked here: the caller decides whether its kind is
+known and its spec is valid.
+
+The helpers raise `MalformedDocument`, which has a line number but no file name. `manifest_entries`
+adds the name, and raises `MalformedManifest`.
 """
 
 from collections.abc import Iterator
@@ -18,7 +22,7 @@ MANIFEST_SUFFIXES: Final = (".json", ".yaml", ".yml")
 
 
 class MalformedManifest(KactorsError, ValueError):
-    """A text is no manifest; the message begins with the position of the mistake."""
+    """A text is not a valid manifest; the message begins with the position of the mistake."""
 
 
 class ManifestEntry(NamedTuple):
@@ -38,53 +42,64 @@ def manifest_entries(
     """Yield the objects of a manifest. Lists are unpacked, and empty documents are skipped.
 
     Args:
-        data: the text.
-        origin: what errors call the text, such as the name of its file.
-        strict: whether to refuse duplicate keys, as today's kubectl does. Older ones took the
-            last, and manifests of those years rely on it. A missing ``---`` is always refused.
-        required: the fields that every object must have. ``metadata.generateName`` counts as a
-            name.
+        data: the text, with documents separated by ``---``.
+        origin: the name of the text in error messages, such as the path of its file.
+        strict: whether to refuse duplicate keys, as current versions of kubectl do. Otherwise the
+            last value counts, which old manifests rely on. Duplicate keys that result from a
+            missing ``---`` between two objects are always refused.
+        required: the fields that every object must have, as nonempty strings. These are top-level
+            fields, or ``metadata.name``, for which ``metadata.generateName`` is accepted too.
 
     Raises:
-        MalformedManifest: the text is malformed, has something other than objects, or is a file of
-            another tool.
+        MalformedManifest: the text is malformed, contains something other than objects, or is the
+            input of another tool.
     """
-    repeated: list[tuple[int, str]] = []
+    # Given this list, the parser appends each duplicate key with its line instead of failing.
+    duplicate_keys: list[tuple[int, str]] = []
     try:
-        for document in read_documents(data, repeated=None if strict else repeated):
-            _refuse_joined_objects(repeated)
-            repeated.clear()
+        for document in read_documents(data, repeated=None if strict else duplicate_keys):
+            _refuse_joined_objects(duplicate_keys)
+            duplicate_keys.clear()
             for obj in _objects_of(document.value, document.line, required):
                 yield ManifestEntry(obj, document.line)
     except MalformedDocument as problem:
+        # If the file is meant for another tool, saying so helps more than a syntax error.
         if advice := other_tool_advice(data):
             raise MalformedManifest(f"{origin}: {advice}") from problem
         raise MalformedManifest(f"{origin}:{problem.line}: {problem.problem}") from problem
 
 
-def _refuse_joined_objects(repeated: list[tuple[int, str]]) -> None:
-    """Refuse a document whose duplicate keys show that one object would replace another."""
-    lines = {key: line for line, key in reversed(repeated)}
-    if {"kind", "metadata"} <= lines.keys():
-        line = min(lines.get("apiVersion", lines["kind"]), lines["kind"])
+def _refuse_joined_objects(duplicate_keys: list[tuple[int, str]]) -> None:
+    """Refuse a document that repeats ``kind`` and ``metadata``: it is really two objects."""
+    lines: dict[str, int] = {}  # the line in which each key is first repeated
+    for line, key in duplicate_keys:
+        lines.setdefault(key, line)
+    if "kind" in lines and "metadata" in lines:
+        line = lines["kind"]
+        if "apiVersion" in lines:
+            line = min(line, lines["apiVersion"])
         raise MalformedDocument("another object begins here: put '---' before it", line)
 
 
 def _objects_of(value: Any, line: int, required: tuple[str, ...]) -> Iterator[Object]:
-    if value is None or value in ({}, []):  # templates leave all three behind
+    """Yield the objects in the document that begins at ``line``, or in an item of it."""
+    if value is None or value in ({}, []):  # Helm templates often render such empty documents.
         return
     if not isinstance(value, dict):
         raise MalformedDocument(
-            f"an object needs apiVersion, kind and metadata.name; this is {_described(value)}", line
+            f"an object needs apiVersion, kind and metadata.name; this is {_describe_type(value)}",
+            line,
         )
     if _is_list(value):
         items = value.get("items") or []
         if not isinstance(items, list):
-            raise MalformedDocument(f"the items of a list are {_described(items)}", line)
+            raise MalformedDocument(
+                f"the field items is {_describe_type(items)}: make it a list of objects", line
+            )
         for item in items:
             yield from _objects_of(_with_kind(item, value), line, required)
         return
-    if missing := [name for name in required if not _has(value, name)]:
+    if missing := [name for name in required if not _has_text_field(value, name)]:
         if "metadata.name" in missing and isinstance(field(value, "metadata", "name"), int | float):
             raise MalformedDocument(
                 "metadata.name is a number or a boolean: put it in quotes", line
@@ -98,7 +113,11 @@ def _objects_of(value: Any, line: int, required: tuple[str, ...]) -> Iterator[Ob
 def _with_kind(item: Any, document: Object) -> Any:
     """Return an item with its kind, which the API leaves out in a list such as ``PodList``."""
     kind = document["kind"].removesuffix("List")
-    if not (kind and item and isinstance(item, dict)) or item.keys() & {"apiVersion", "kind"}:
+    if not kind:  # A plain `List` says nothing about its items.
+        return item
+    if not item or not isinstance(item, dict):  # `_objects_of` skips or refuses it.
+        return item
+    if "apiVersion" in item or "kind" in item:
         return item
     return {"apiVersion": document.get("apiVersion"), "kind": kind, **item}
 
@@ -106,23 +125,27 @@ def _with_kind(item: Any, document: Object) -> Any:
 def _is_list(document: Object) -> bool:
     """Return whether a document is a ``List``, or one like ``PodList`` that the API returns."""
     kind = document.get("kind")
+    if kind == "List":
+        return True
+    if not isinstance(kind, str) or not kind.endswith("List"):
+        return False
     # A custom resource may be called AllowList; unlike a list, it has a name.
-    return kind == "List" or (
-        isinstance(kind, str)
-        and kind.endswith("List")
-        and "items" in document
-        and not _has(document, "metadata.name")
-    )
+    return "items" in document and not _has_text_field(document, "metadata.name")
 
 
-def _has(obj: Object, name: str) -> bool:
+def _has_text_field(obj: Object, name: str) -> bool:
+    """Return whether a field is a nonempty string; see ``required`` of `manifest_entries`."""
     if name != "metadata.name":
         return bool(obj.get(name)) and isinstance(obj[name], str)
     metadata = obj.get("metadata")
-    return isinstance(metadata, dict) and (_has(metadata, "name") or _has(metadata, "generateName"))
+    return isinstance(metadata, dict) and (
+        _has_text_field(metadata, "name") or _has_text_field(metadata, "generateName")
+    )
 
 
-def _described(value: Any) -> str:
-    if isinstance(value, list | dict):
-        return "a list" if isinstance(value, list) else "a map"
+def _describe_type(value: Any) -> str:
+    if isinstance(value, list):
+        return "a list"
+    if isinstance(value, dict):
+        return "a map"
     return "a single value"

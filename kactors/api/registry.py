@@ -1,6 +1,12 @@
-"""The registry of all resources, by group, version and name, or by kind.
+"""The registry of the resources of the Kubernetes API.
 
-To add a kind, add an entry to `kactors.api.kinds`.
+A `Resource` describes one resource in one version: its names, scope, verbs and subresources. A
+`Registry` finds resources by their URL path, by their kind, or by a name as kubectl accepts it.
+`REGISTRY` has the built-in resources; custom resources are not part of it. To add a built-in one,
+add an entry to `kactors.api.kinds`.
+
+The rest of the module serves API discovery and documentation: `group_versions` sorts resources as
+the API server lists them, and `describe` returns the texts that ``kubectl explain`` prints.
 """
 
 import gzip
@@ -20,16 +26,20 @@ from kactors.interpreter import classes
 
 
 class Registry:
-    """Resources, in the order in which they were given.
+    """A fixed set of resources, in the order in which they were given.
 
-    Iteration yields the resources whose objects are stored, each once. `served` also contains those
-    that are not stored, such as reviews, and the further versions of stored ones.
+    Iteration and ``len`` cover only the resources whose objects are stored in etcd, each in the one
+    version in which it is stored. `served` and the lookups also cover its other versions, and
+    resources that are never stored, such as TokenReviews.
+
+    For an unknown resource, `find` and `find_kind` return None, and the other lookups raise
+    `UnknownKind`.
     """
 
     def __init__(self, resources: Iterable[Resource]) -> None:
-        self._by_path: dict[tuple[str, str, str], Resource] = {}
-        self._by_kind: dict[tuple[str, str], Resource] = {}
-        self._by_word: dict[str, Resource] = {}
+        self._by_path: dict[tuple[str, str, str], Resource] = {}  # by group, version and plural
+        self._by_kind: dict[tuple[str, str], Resource] = {}  # by apiVersion and kind
+        self._by_name: dict[str, Resource] = {}
         for resource in resources:
             self._add_resource(resource)
 
@@ -40,8 +50,10 @@ class Registry:
         assert kind not in self._by_kind, f"{kind} was entered twice"
         self._by_path[path] = resource
         self._by_kind[kind] = resource
-        for word in resource.words:
-            self._by_word.setdefault(word, resource)
+        # The plural, the singular, the short names and so on. Several resources may share a name,
+        # such as ``events``; it then means the first of them.
+        for name in resource.words:
+            self._by_name.setdefault(name, resource)
 
     def __iter__(self) -> Iterator[Resource]:
         return (resource for resource in self._by_path.values() if resource.stored)
@@ -88,7 +100,7 @@ class Registry:
         return entry
 
     def of_object(self, obj: Object) -> Resource:
-        """Return the resource of an object, which must say its kind and version.
+        """Return the resource of an object, by its ``apiVersion`` and ``kind``.
 
         Raises:
             UnknownKind: the kind is unknown.
@@ -101,7 +113,7 @@ class Registry:
         Raises:
             UnknownKind: no kind has this name.
         """
-        entry = self._by_word.get(word.lower())
+        entry = self._by_name.get(word.lower())
         if entry is None:
             raise UnknownKind(f"something called {word!r}")
         return entry
@@ -112,9 +124,15 @@ class Registry:
 
 
 REGISTRY = Registry(ALL)
+"""The built-in resources."""
+
+RELEASE: Final = f"1.{MINOR}.{PATCHES[MINOR]}"
+"""The default version of Kubernetes, with its patch number, as nodes and servers report it."""
 
 
-_ORDER: Final = (
+#: The built-in API groups in the order in which discovery lists them. A client that resolves an
+#: ambiguous name takes the first group that has it.
+_GROUP_ORDER: Final = (
     "", "apiregistration.k8s.io", "apps", "events.k8s.io", "authentication.k8s.io",
     "authorization.k8s.io", "autoscaling", "batch", "certificates.k8s.io", "networking.k8s.io",
     "policy", "rbac.authorization.k8s.io", "storage.k8s.io", "admissionregistration.k8s.io",
@@ -124,8 +142,10 @@ _ORDER: Final = (
 )  # fmt: skip
 
 
+#: A version such as ``v2beta1``: its major number, its stability and its minor number.
 _VERSION: Final = re.compile(r"v([0-9]+)(?:(alpha|beta)([0-9]+))?")
-_STAGES: Final = ("", "beta", "alpha")
+#: From the most to the least preferred; a stable version has no suffix.
+_STABILITY_ORDER: Final = ("", "beta", "alpha")
 
 
 @classes.frozen
@@ -133,8 +153,9 @@ class GroupVersion:
     """One version of a group of resources.
 
     Attributes:
-        group: empty for the core.
+        group: the API group; empty for the core group.
         version: such as ``v1``.
+        resources: the resources of this version, sorted by their plural names.
     """
 
     group: str
@@ -148,11 +169,7 @@ class GroupVersion:
 
 
 def group_versions(resources: Iterable[Resource]) -> tuple[GroupVersion, ...]:
-    """Return groups and versions, the preferred version of each group first.
-
-    `REGISTRY` has names, scope, verbs, subresources and categories of each resource; `definition`
-    has types, merge keys and list types of the fields of its kind; `describe` has their
-    descriptions.
+    """Return groups and versions in the order of discovery, a group's preferred version first.
 
     Source: kubernetes pkg/controlplane/apiserver/aggregator.go: DefaultGenericAPIServicePriorities.
 
@@ -167,14 +184,18 @@ def group_versions(resources: Iterable[Resource]) -> tuple[GroupVersion, ...]:
     by_version: dict[tuple[str, str], list[Resource]] = {}
     for resource in resources:
         by_version.setdefault((resource.group, resource.version), []).append(resource)
-    rank = {group: index for index, group in enumerate(_ORDER)}
-    order = sorted(
-        by_version, key=lambda key: (rank.get(key[0], len(rank)), key[0], version_rank(key[1]))
-    )
-    return tuple(
-        GroupVersion(*key, tuple(sorted(by_version[key], key=lambda resource: resource.plural)))
-        for key in order
-    )
+    versions = []
+    for (group, version), members in by_version.items():
+        members.sort(key=lambda resource: resource.plural)
+        versions.append(GroupVersion(group, version, tuple(members)))
+    return tuple(sorted(versions, key=_discovery_order))
+
+
+def _discovery_order(entry: GroupVersion) -> tuple[int, str, tuple[int, int, int, str]]:
+    """Return a sort key: built-in groups first, then the others by name, each by version."""
+    group = entry.group
+    group_rank = _GROUP_ORDER.index(group) if group in _GROUP_ORDER else len(_GROUP_ORDER)
+    return group_rank, group, version_rank(entry.version)
 
 
 def version_rank(version: str) -> tuple[int, int, int, str]:
@@ -187,29 +208,32 @@ def version_rank(version: str) -> tuple[int, int, int, str]:
         ['v10', 'v2', 'v1', 'v11beta2', 'v1beta1', 'v1alpha1', 'foo']
     """
     match = _VERSION.fullmatch(version)
-    if match is None:
-        return len(_STAGES), 0, 0, version
+    if match is None:  # Other names come last, in alphabetical order.
+        return len(_STABILITY_ORDER), 0, 0, version
     major, stage, minor = match.groups(default="")
-    return _STAGES.index(stage), -int(major), -int(minor or 0), ""
+    # The numbers are negated so that higher ones come first.
+    return _STABILITY_ORDER.index(stage), -int(major), -int(minor or 0), ""
 
 
 @cache
 def _load_descriptions(file: str) -> dict[str, dict[str, str]]:
+    """Return the descriptions in a file of this package, by type and field."""
     packed = (files("kactors.api") / "schema" / file).read_bytes()
     descriptions: dict[str, dict[str, str]] = json.loads(gzip.decompress(packed))
     return descriptions
 
 
 def describe(definition: str, field: str = "") -> str:
-    """Return upstream's description of a definition, or of a field of it; empty if there is none.
+    """Return the description of a type or a field in Kubernetes' OpenAPI; empty if there is none.
+
+    Args:
+        definition: the name of the type there, without the prefix ``io.k8s.api.``.
+        field: the name of a field; empty for the type itself.
 
     Example:
         >>> describe("core.v1.Container", "image").partition(".")[0]
         'Container image name'
     """
+    # The beta types, which newer releases of Kubernetes have removed, have a separate file.
     file = "removed_descriptions.json.gz" if "beta" in definition else "descriptions.json.gz"
     return _load_descriptions(file).get(definition, {}).get(field, "")
-
-
-RELEASE: Final = f"1.{MINOR}.{PATCHES[MINOR]}"
-"""The release, as nodes and servers report it."""

@@ -1,4 +1,20 @@
-"""The manifests of image archives: ``docker save`` and the OCI layout, as a tar or a folder.
+"""Finds the images in an archive, and reads their configurations and their lists of layers.
+
+`Archive.images` is the entry point. Nothing is unpacked here; `kactors.images.unpacking` does that
+with the result. An archive is a tar file or a folder, in one of three formats:
+
+* ``docker save``: ``manifest.json`` is a list with an entry for each image. Docker 25 and later
+  also write an OCI index beside it.
+* The OCI layout: ``index.json`` lists the images.
+* skopeo's ``dir:``: ``manifest.json`` is the manifest of a single image.
+
+The terms are those of the OCI specification. A *blob* is a file that is named by its digest, and a
+*descriptor* is a JSON object that refers to a blob. A *manifest* has the descriptors of one image's
+configuration and layers. An *index* has descriptors of manifests or of further indexes, usually one
+for each platform. Only images for this machine's platform are returned.
+
+Archives come from users and may be damaged, so each JSON value is read through `_typed`. The
+messages of errors call the archive "it", because the caller puts its path in front of them.
 
 Source: https://github.com/moby/docker-image-spec/blob/main/spec.md,
 https://github.com/opencontainers/image-spec/blob/main/image-layout.md.
@@ -11,7 +27,7 @@ import json
 import posixpath
 import re
 import tarfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, Final, TypeVar
@@ -26,14 +42,18 @@ from kactors.system import platforms
 _T = TypeVar("_T")
 
 _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128}")
-_DOCUMENT_BYTES: Final = 16 << 20
-#: Bounds indexes within indexes, and links to links.
-_DEPTH: Final = 4
+_DOCUMENT_BYTES_MAX: Final = 16 << 20
+#: The limit for indexes within indexes, and for links to links, which could form a cycle.
+_DEPTH_MAX: Final = 4
+#: The annotations in which an index names an image.
 _FULL_NAME: Final = "io.containerd.image.name"
 _NAME_OR_TAG: Final = "org.opencontainers.image.ref.name"
 #: Annotations of signatures and attestations, with the digest of the image that they are about.
-_SUBJECTS: Final = frozenset({"io.containerd.manifest.subject", "vnd.docker.reference.digest"})
-#: The media types of the parts of images; a descriptor without a type is taken to be one, too.
+_SUBJECT_ANNOTATIONS: Final = frozenset(
+    {"io.containerd.manifest.subject", "vnd.docker.reference.digest"}
+)
+#: The media types of the parts of images. Each pattern begins with an empty alternative, so that
+#: it also accepts a descriptor without a type.
 _MANIFEST_TYPE: Final = re.compile(
     r"|application/vnd\.(oci\.image\.(manifest|index)\.v1|docker\.distribution\.manifest\..*)\+json"
 )
@@ -41,11 +61,12 @@ _CONFIG_TYPE: Final = re.compile(
     r"|application/(octet-stream|vnd\.(oci\.image\.config|docker\.container\.image)\.v1\+json)"
 )
 _LAYER_TYPE: Final = re.compile(r"|application/vnd\.(oci\.image\.layer|docker\.image\.rootfs)\..*")
+#: Other spellings of Go's names of architectures.
 _ARCHITECTURES: Final = {"x86_64": "amd64", "x86-64": "amd64", "aarch64": "arm64"}
 
 
 def _own_platform() -> str:
-    """Return the platform of the images that run here: they cannot be emulated under the tracer."""
+    """Return this machine's platform; kactors runs programs natively, and cannot emulate others."""
     return f"linux/{platforms.architecture()}"
 
 
@@ -72,7 +93,12 @@ class Layer:
 
 @attrs.frozen
 class PackedImage:
-    """An image in an archive, whose ``root`` is not set yet, and its layers from the lowest."""
+    """An image that is still in its archive.
+
+    Attributes:
+        image: its names and configuration; ``root`` is empty until it is unpacked.
+        layers: its layers, the lowest first.
+    """
 
     image: Image
     layers: tuple[Layer, ...]
@@ -85,17 +111,18 @@ class PackedImage:
 
 def is_layout(folder: Path) -> bool:
     """Return whether a folder is an unpacked archive, as opposed to a root file system."""
-    return (folder / "oci-layout").is_file() or (
-        (folder / "manifest.json").is_file() and not (folder / "etc").exists()
-    )
+    if (folder / "oci-layout").is_file():
+        return True
+    # A root file system may have a file manifest.json, too, but an archive has no /etc.
+    return (folder / "manifest.json").is_file() and not (folder / "etc").exists()
 
 
 class Archive:
-    """The files of an archive.
+    """The files of an archive, and the images in them.
 
     Args:
-        path: the archive; its name is that of images that have only a tag.
-        tar: its contents, unless it is a folder.
+        path: the tar file or the folder. An image without a name is named after it.
+        tar: the opened tar file; None for a folder.
     """
 
     def __init__(self, path: Path, tar: tarfile.TarFile | None) -> None:
@@ -114,7 +141,7 @@ class Archive:
         """Open a file of the archive. Raises: `ImageError`, `OSError`."""
         if name in self._embedded:
             return io.BytesIO(self._embedded[name])
-        for _ in range(_DEPTH):
+        for _ in range(_DEPTH_MAX):
             name = posixpath.normpath(name)
             if name.startswith(("/", "../")) or not self.has(name):
                 break
@@ -124,46 +151,48 @@ class Archive:
             if member.isreg() and (file := self._tar.extractfile(member)):
                 return file
             # Docker saves a layer that occurs twice as a link to the first.
-            name = posixpath.join(
-                posixpath.dirname(name) if member.issym() else "", member.linkname
-            )
+            if member.issym():
+                name = posixpath.join(posixpath.dirname(name), member.linkname)
+            else:  # The target of a hard link is relative to the top of the archive.
+                name = member.linkname
         raise ImageError(f"the file {name!r} is missing in it")
 
     def images(self) -> list[PackedImage]:
         """Return all images for this machine. Raises: `ImageError`, `OSError`."""
-        listed = self._read_json("manifest.json") if self.has("manifest.json") else None
-        foreign: list[_OtherPlatform] = []
-        if isinstance(listed, list):
+        manifest = self._read_json("manifest.json") if self.has("manifest.json") else None
+        platform_errors: list[_OtherPlatform] = []
+        if isinstance(manifest, list):  # docker save
             images = []
-            for entry in listed:
+            for entry in manifest:
                 try:
-                    images.append(self._saved(_typed(entry, dict, "a manifest")))
+                    images.append(self._image_of_docker_entry(_typed(entry, dict, "a manifest")))
                 except _OtherPlatform as problem:
-                    foreign.append(problem)
-            images = self._with_index(images) if self.has("index.json") else images
-        elif self.has("index.json"):
+                    platform_errors.append(problem)
+            if self.has("index.json"):
+                images = self._merge_with_index(images)
+        elif self.has("index.json"):  # the OCI layout
             images = []
             for descriptor in self._top_descriptors():
                 try:
-                    images += self._indexed(descriptor)
+                    images += self._images_of_descriptor(descriptor)
                 except _OtherPlatform as problem:
-                    foreign.append(problem)
+                    platform_errors.append(problem)
         elif self.has("manifest.json"):  # skopeo's "dir:" has one manifest, and blobs beside it
-            images = list(self._described(listed, (), (), 0))
+            images = list(self._images_of_manifest(manifest, names=(), digests=(), depth=0))
         else:
             raise ImageError("it has neither manifest.json nor index.json")
         # An image for another platform is no error if the archive also has it for this one.
         names = {name for packed in images for name in packed.image.names}
-        for error in foreign:
+        for error in platform_errors:
             if not images or not names.issuperset(error.names):
                 raise error
         return images
 
     def _read_bytes(self, name: str) -> bytes:
         with self.open(name) as file:
-            data = file.read(_DOCUMENT_BYTES + 1)
-        if len(data) > _DOCUMENT_BYTES:
-            raise ImageError(f"{name} is larger than {_DOCUMENT_BYTES >> 20} MiB")
+            data = file.read(_DOCUMENT_BYTES_MAX + 1)
+        if len(data) > _DOCUMENT_BYTES_MAX:
+            raise ImageError(f"{name} is larger than {_DOCUMENT_BYTES_MAX >> 20} MiB")
         return data
 
     def _read_json(self, name: str) -> Any:
@@ -172,97 +201,115 @@ class Archive:
         except (ValueError, RecursionError) as problem:
             raise ImageError(f"{name} is not JSON ({problem})") from problem
 
-    def _blob(self, descriptor: Any) -> str:
+    def _blob_path(self, descriptor: Any) -> str:
         """Return the path of the file that a descriptor refers to."""
-        kind, _, digits = _require_digest(
-            _typed(descriptor, dict, "a descriptor").get("digest")
-        ).partition(":")
-        file = digits if self.has(digits) else f"blobs/{kind}/{digits}"
+        digest = _require_digest(_typed(descriptor, dict, "a descriptor").get("digest"))
+        algorithm, _, digits = digest.partition(":")
+        # skopeo's "dir:" has its blobs at the top, and the OCI layout has them in folders.
+        file = digits if self.has(digits) else f"blobs/{algorithm}/{digits}"
         if not self.has(file) and (data := _typed(descriptor.get("data"), str, "data")):
             self._embedded[file] = base64.b64decode(data)
         return file
 
-    def _saved(self, entry: dict[str, Any]) -> PackedImage:
+    def _image_of_docker_entry(self, entry: dict[str, Any]) -> PackedImage:
         """Return the image of an entry in the manifest of ``docker save``."""
         config = _typed(entry.get("Config"), str, "Config")
         return self._packed_image(
             config, _string_list(entry, "Layers"), _string_list(entry, "RepoTags"), ()
         )
 
-    def _with_index(self, saved: list[PackedImage]) -> list[PackedImage]:
+    def _merge_with_index(self, saved: list[PackedImage]) -> list[PackedImage]:
         """Add the digests and further images of the index that Docker 25 and later also write.
 
         The manifest has only the platform of the machine that saved it; the index has all.
         """
         indexed: list[PackedImage] = []
-        with suppress(ImageError):  # the manifest is enough
+        with suppress(ImageError):  # A damaged index is ignored; the manifest is enough.
             for descriptor in self._top_descriptors():
                 with suppress(ImageError):
-                    indexed += self._indexed(descriptor)
+                    indexed += self._images_of_descriptor(descriptor)
         images = []
         for packed in saved:
-            same = [other for other in indexed if other.identifier == packed.identifier]
-            digests = (digest for other in (packed, *same) for digest in other.image.digests)
+            digests = list(packed.image.digests)
+            for other in indexed:
+                if other.identifier == packed.identifier:
+                    digests += other.image.digests
             image = attrs.evolve(packed.image, digests=tuple(dict.fromkeys(digests)))
             images.append(attrs.evolve(packed, image=image))
         identifiers = {packed.identifier for packed in saved}
         return [packed for packed in indexed if packed.identifier not in identifiers] + images
 
     def _top_descriptors(self) -> list[dict[str, Any]]:
-        """Return the entries of the OCI layout's index; of an image's variants, the most basic."""
+        """Return the entries of ``index.json`` for this machine, with one CPU variant per name."""
         index = _typed(self._read_json("index.json"), dict, "index.json")
-        variants: dict[str, str] = {}  # by name
-        return [
-            descriptor
-            for descriptor in _for_this_machine(index.get("manifests"), ())
-            if variants.setdefault(self._name_of(descriptor), _variant_of(descriptor))
-            == _variant_of(descriptor)
-        ]
+        chosen_variants: dict[str, str] = {}  # by the image's name
+        descriptors = []
+        for descriptor in _for_this_machine(index.get("manifests"), ()):
+            name, variant = self._name_of(descriptor), _variant_of(descriptor)
+            chosen_variants.setdefault(name, variant)  # The lowest variant comes first.
+            if variant == chosen_variants[name]:
+                descriptors.append(descriptor)
+        return descriptors
 
     def _name_of(self, descriptor: dict[str, Any]) -> str:
         """Return the name of the image in an entry of the layout's index; empty if it has none."""
-        notes = _typed(descriptor.get("annotations"), dict, "annotations")
-        name = _typed(notes.get(_FULL_NAME) or notes.get(_NAME_OR_TAG), str, "a name")
-        if name and _FULL_NAME not in notes and not {":", "/"} & {*name}:
+        annotations = _typed(descriptor.get("annotations"), dict, "annotations")
+        name = _typed(annotations.get(_FULL_NAME) or annotations.get(_NAME_OR_TAG), str, "a name")
+        is_only_tag = _FULL_NAME not in annotations and ":" not in name and "/" not in name
+        if name and is_only_tag:
             name = f"{self._name_without_suffix}:{name}"
-            return "" if invalid_reference(name) else name  # any folder can be given a NAME=
+            # A file name need not be a valid image name. That is no error, because the user can
+            # name the image with NAME=PATH.
+            if invalid_reference(name):
+                return ""
         return name
 
-    def _indexed(self, descriptor: dict[str, Any]) -> Iterator[PackedImage]:
+    def _images_of_descriptor(self, descriptor: dict[str, Any]) -> Iterator[PackedImage]:
         """Yield the image in an entry of the layout's index, unless it is something else."""
-        name, file = self._name_of(descriptor), self._blob(descriptor)
-        if name or self.has(file):  # a layout need not have all that it lists
+        name, file = self._name_of(descriptor), self._blob_path(descriptor)
+        # A layout need not have all blobs that it lists, so only a named image must be present.
+        if name or self.has(file):
             names = (name,) if name else ()
-            yield from self._described(self._read_json(file), names, (descriptor["digest"],), 0)
+            yield from self._images_of_manifest(
+                self._read_json(file), names, (descriptor["digest"],), depth=0
+            )
 
-    def _described(
+    def _images_of_manifest(
         self, manifest: Any, names: tuple[str, ...], digests: tuple[str, ...], depth: int
     ) -> Iterator[PackedImage]:
         """Yield the image of a manifest, or the one for this machine in an index of platforms.
 
         Signatures, attestations, charts and other artifacts yield nothing.
+
+        Args:
+            manifest: the parsed manifest or index.
+            names: the names of the image.
+            digests: the digests of the indexes that have led to it, and its own. A pod can name the
+                image by any of them.
+            depth: the number of these indexes, without ``index.json``.
         """
         manifest = _typed(manifest, dict, "a manifest")
         if "manifests" in manifest:
-            if depth == _DEPTH:
-                raise ImageError(f"its indexes are nested more than {_DEPTH} deep")
+            if depth == _DEPTH_MAX:
+                raise ImageError(f"its indexes are nested more than {_DEPTH_MAX} deep")
             descriptors = _for_this_machine(manifest["manifests"], names)
-            yield from self._first_present(descriptors, names, digests, depth)
+            yield from self._first_complete_image(descriptors, names, digests, depth)
             return
         if manifest.get("schemaVersion") == 1:
             raise ImageError("it has a manifest of schema 1, which containerd no longer runs")
         blobs = _typed(manifest.get("layers"), list, "layers")
         layers = [blob or {} for blob in blobs if _has_type(blob, _LAYER_TYPE)]
         if not _has_type(manifest.get("config"), _CONFIG_TYPE) or (blobs and not layers):
-            return
+            return  # It is not an image.
         if any(str(layer.get("mediaType")).endswith("+encrypted") for layer in layers):
             raise ImageError("its layers are encrypted")
-        config, *files = map(self._blob, (manifest.get("config"), *layers))
-        if depth and not all(map(self.has, (config, *files))):
+        config, *files = map(self._blob_path, (manifest.get("config"), *layers))
+        # An index of platforms may list manifests whose layers were never pulled.
+        if depth > 0 and not all(map(self.has, (config, *files))):
             raise _no_files_error(names)
         yield self._packed_image(config, files, names, digests)
 
-    def _first_present(
+    def _first_complete_image(
         self,
         descriptors: list[dict[str, Any]],
         names: tuple[str, ...],
@@ -270,18 +317,20 @@ class Archive:
         depth: int,
     ) -> list[PackedImage]:
         """Return the first image of an index; it may list more than the archive has files for."""
-        error = None
+        errors = []
         for descriptor in descriptors:
             try:
-                if not self.has(file := self._blob(descriptor)):
+                if not self.has(file := self._blob_path(descriptor)):
                     raise _no_files_error(names)
-                path = (*digests, descriptor["digest"])
-                if images := list(self._described(self._read_json(file), names, path, depth + 1)):
+                manifest = self._read_json(file)
+                all_digests = (*digests, descriptor["digest"])
+                images = list(self._images_of_manifest(manifest, names, all_digests, depth + 1))
+                if images:
                     return images
             except _OtherPlatform as problem:
-                error = error or problem
-        if error is not None:
-            raise error
+                errors.append(problem)
+        if errors:
+            raise errors[0]
         return []
 
     @property
@@ -289,8 +338,13 @@ class Archive:
         return re.sub(r"(\.tar)?(\.(t?gz|bz2|xz|zst))?$", "", self._path.name).lower()
 
     def _packed_image(
-        self, config_file: str, files: Any, names: tuple[str, ...], digests: tuple[str, ...]
+        self,
+        config_file: str,
+        files: Sequence[str],
+        names: tuple[str, ...],
+        digests: tuple[str, ...],
     ) -> PackedImage:
+        """Read and check the configuration of an image whose layers are in ``files``."""
         config = _typed(self._read_json(config_file), dict, "a configuration")
         identifier = f"sha256:{hashlib.sha256(self._read_bytes(config_file)).hexdigest()}"
         claimed = posixpath.basename(config_file).removesuffix(".json")
@@ -301,9 +355,11 @@ class Archive:
         for name in names:
             if problem := invalid_reference(name):
                 raise ImageError(f"{name!r} is not the name of an image ({problem})")
-        unpacked = _string_list(_typed(config.get("rootfs"), dict, "rootfs"), "diff_ids")
-        if len(unpacked) != len(files):
-            raise ImageError(f"{config_file} has {len(unpacked)} layers, its manifest {len(files)}")
+        layer_digests = _string_list(_typed(config.get("rootfs"), dict, "rootfs"), "diff_ids")
+        if len(layer_digests) != len(files):
+            raise ImageError(
+                f"{config_file} has {len(layer_digests)} layers, its manifest {len(files)}"
+            )
         settings = _typed(config.get("config"), dict, "config")
         variables = (variable.partition("=") for variable in _string_list(settings, "Env"))
         image = Image(
@@ -319,11 +375,15 @@ class Archive:
             digests=(identifier, *digests),
             size=sum(map(self._member_size, files)),
         )
-        return PackedImage(image, tuple(map(Layer, files, map(_require_digest, unpacked))))
+        layers = [
+            Layer(file, _require_digest(digest))
+            for file, digest in zip(files, layer_digests, strict=True)
+        ]
+        return PackedImage(image, tuple(layers))
 
     def _member_size(self, name: str) -> int:
         with self.open(name) as file:
-            return file.seek(0, 2)
+            return file.seek(0, io.SEEK_END)
 
 
 def _no_files_error(names: tuple[str, ...]) -> _OtherPlatform:
@@ -345,6 +405,7 @@ def _platform_of(declared: dict[str, Any]) -> str:
 
 
 def _variant_of(descriptor: dict[str, Any]) -> str:
+    """Return the CPU variant, such as ``v3`` of amd64; the lowest one runs on most machines."""
     return str(_typed(descriptor.get("platform"), dict, "platform").get("variant") or "v1")
 
 
@@ -360,7 +421,9 @@ def _for_this_machine(descriptors: Any, names: tuple[str, ...]) -> list[dict[str
         if (
             _has_type(descriptor, _MANIFEST_TYPE)
             and _has_type(descriptor, _CONFIG_TYPE, "artifactType")
-            and _SUBJECTS.isdisjoint(_typed(descriptor.get("annotations"), dict, "annotations"))
+            and _SUBJECT_ANNOTATIONS.isdisjoint(
+                _typed(descriptor.get("annotations"), dict, "annotations")
+            )
         ):
             platform = _platform_of(_typed(descriptor.get("platform"), dict, "platform"))
             by_platform.setdefault(platform, []).append(descriptor)
@@ -373,7 +436,7 @@ def _for_this_machine(descriptors: Any, names: tuple[str, ...]) -> list[dict[str
 
 
 def _typed(value: Any, kind: type[_T], name: str) -> _T:
-    """Return a value of a document, which must have a type; null is the empty value."""
+    """Return a JSON value after checking its type; null gives the empty value of that type."""
     if value is None:
         return kind()
     if not isinstance(value, kind):

@@ -43,7 +43,7 @@ def test_lists_are_unpacked_and_empty_documents_are_skipped(tmp_path, reader, te
         ("\napiVersion: v1\nkind: Pod\n", r"a\.yaml:2: an object needs .*: add metadata\.name"),
         ("{apiVersion: v1, kind: Pod, metadata: {name: 2048}}", "put it in quotes"),
         ("- 1\n", r"a\.yaml:1: an object needs .*; this is a list"),
-        ("kind: List\nitems: 3\n", r"a\.yaml:1: the items of a list are a single value"),
+        ("kind: List\nitems: 3\n", r"a\.yaml:1: the field items is a single value: make it a list"),
         ("services:\n  web: {image: nginx}\n", r"a\.yaml: .*Compose"),
     ],
 )

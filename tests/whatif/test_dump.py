@@ -60,12 +60,12 @@ def test_windows_line_ends_and_missing_parts_are_no_obstacle(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("", "there are no nodes and no pods, but nothing"),
+        ("", "the input has no objects: write a dump"),
         ("apiVersion: v1\nitems:\n- kind: Pod\nkind: List\n", "3: a Pod has no metadata.name"),
         ("apiVersion: v1\nitems:\n- kind: Pod\n  a: {\nkind: List\n", "5: this is not valid YAML"),
         ("hello", "1: this is the text 'hello', not a Kubernetes object"),
         ("apiVersion: v1", "this is not a Kubernetes object, as it has no kind"),
-        ('{"kind": "Secret"}', "no nodes and no pods, but Secret"),
+        ('{"kind": "Secret"}', "has no nodes or pods, only Secret"),
         ("apiVersion: v1\nitems:\n- kind: \xff\nkind: List\n", "3: this text is not UTF-8"),
         ("apiVersion: v1\nkind: pod", "1: there is no kind 'pod': write 'Pod'"),
         ("PK\x03\x04", "this file is a ZIP archive: unpack it first"),
