@@ -1,9 +1,23 @@
-"""The machines of a cluster's hosts, which the supervisor creates.
+"""The Linux namespaces in which the hosts of a live cluster with real containers run.
 
-Each host has a network namespace and an address in the cluster's own network. A node also has its
-own mounts and PIDs, and a containerd. All of these belong to the first process of the machine,
-which ends with its supervisor, even if that is killed. Only control groups can remain: their name
-depends on the cluster's directory, and the next start removes them.
+A live cluster runs on a real computer, under a supervisor process (``kactors up``). Each of its
+*hosts* is a master (control plane) or a node. To give the hosts separate addresses and container
+runtimes, each gets a *machine*: a set of namespaces that one shell process keeps alive. The host's
+kactors process (`MachineChild`) gets the ID of that process, and enters its network.
+
+* A master's machine is only a network namespace.
+* A node's machine also has its own mounts, PIDs and host name, and runs a containerd.
+* The *guest* is the single node of a cluster that uses an existing container runtime
+  (``settings.cri_socket``). Its machine enters the namespaces of that runtime.
+* The *switch* is a further network namespace with a bridge, to which all hosts are connected. VXLAN
+  tunnels connect it to the switches of *peers*, the other computers of the same cluster.
+
+The first process of a machine ends with the supervisor, even if that is killed, and the namespaces
+end with it. Only cgroups can remain. Their name depends on the cluster's directory, so the next
+start finds and removes them.
+
+The shell scripts are in `kactors.cluster.live.machines.scripts`. The supervisor uses
+`machines_for`.
 """
 
 import subprocess
@@ -43,12 +57,15 @@ from kactors.cluster.live.settings import LiveSettings
 from kactors.transport.ca import CA_CERTIFICATE
 
 _SWITCH: Final = "switch"
+#: The time limit for a machine's script to print ``ready``.
 _READY_SECONDS: Final = 60.0
+#: The time limits for the cleanup of the machines, and for that of the guest.
 _END_SECONDS: Final = 20.0
 _GUEST_SECONDS: Final = 2.0
-_LOOK_SECONDS: Final = 0.02
-_OF_MASTER: Final = ("unshare", "--net")
-_OF_NODE: Final = (
+_POLL_SECONDS: Final = 0.02
+#: The commands that run a script in new namespaces.
+_UNSHARE_NETWORK: Final = ("unshare", "--net")
+_UNSHARE_NODE: Final = (
     "unshare",
     "--net",
     "--uts",
@@ -58,16 +75,19 @@ _OF_NODE: Final = (
     "--kill-child",
     "--mount-proc",
 )
-_GROUPS: Final = Path("/sys/fs/cgroup")
+_CGROUP_ROOT: Final = Path("/sys/fs/cgroup")
+#: A VXLAN identifier has 24 bits.
+_VXLAN_ID_MASK: Final = 0xFFFFFF
 
 
 @attrs.frozen
 class Machine:
-    """The network namespace of one host, with the process that keeps it alive.
+    """The processes that keep the namespaces of one host, or of the switch, alive.
 
     Attributes:
-        process: the process that keeps the machine's namespaces.
-        pid: the process ID of the first process in it.
+        process: the process that the supervisor has started. Killing it ends the machine.
+        pid: the ID of the first process inside the namespaces, by which others enter them. It is
+            ``process`` itself, except for a node with its own PIDs.
     """
 
     process: trio.Process
@@ -75,9 +95,10 @@ class Machine:
 
 
 class Machines:
-    """The machines of one cluster; an async context manager that ends them.
+    """The machines of one cluster, which exist between calls of `begin` and `end`.
 
     Args:
+        data: the cluster's directory; ``data.groups`` is the path of its cgroup.
         ended: called with the host's name when a machine has ended.
     """
 
@@ -89,7 +110,7 @@ class Machines:
         self._ended = ended
         self._machines: dict[str, Machine] = {}
         self._lock = trio.Lock()
-        self._extended: set[str] = set()
+        self._connected_peers: set[str] = set()
 
     @property
     def _guest_groups(self) -> GuestGroups:
@@ -104,56 +125,72 @@ class Machines:
         self._nursery = nursery
         remove_groups(self._data.groups)
         self._machines[_SWITCH] = await self._start_machine_process(
-            _SWITCH, (*_OF_MASTER,), switch_script()
+            _SWITCH, _UNSHARE_NETWORK, switch_script()
         )
+        # The network has no route to the outside, so nodes pull images through an HTTP proxy.
         await nursery.start(WayOut(self.switch).run)
         for peer in self._settings.peers:
             await self.extend(peer)
 
     async def extend(self, peer: str) -> None:
-        """Connect the network to that of another machine; repeated calls have no effect.
+        """Connect the switch to that of another computer; repeated calls have no effect.
 
         Args:
-            peer: the address of that machine.
+            peer: the address of that computer.
 
         Raises:
-            LiveClusterError: the machine cannot be connected.
+            LiveClusterError: the tunnel cannot be created.
         """
-        if peer in self._extended:
+        if peer in self._connected_peers:
             return
-        # The kernel refuses a second tunnel with the same identifier. That of the first one has no
-        # address in it, because its other end may run an older kactors.
-        if self._settings.has_masters:
-            first, *_ = (*self._data.settings().peers, peer)
-            joined = "" if peer == first else peer
-        else:
-            joined = self._settings.address if self._data.later_join.exists() else ""
-        number = crc32((self._data.pki / CA_CERTIFICATE).read_bytes() + joined.encode()) & 0xFFFFFF
-        here, there = extension_scripts(self.switch, self._settings.address, peer, number)
-        await _run(["sh", "-c", here])
-        await _run_in(self.switch, there)
-        self._extended.add(peer)
+        outside, inside = extension_scripts(
+            self.switch, self._settings.address, peer, self._tunnel_id(peer)
+        )
+        await _run(["sh", "-c", outside])
+        await _run_in(self.switch, inside)
+        self._connected_peers.add(peer)
+
+    def _tunnel_id(self, peer: str) -> int:
+        """Return the VXLAN identifier of the tunnel to a peer; both ends compute the same one.
+
+        It is a hash of the cluster's CA certificate. The kernel refuses a second tunnel with the
+        same identifier, so the address of the computer that has joined is hashed, too. The first
+        such computer is an exception, because it may run an older kactors that does not do this.
+        """
+        joined_address = ""
+        if self._settings.has_masters:  # The peer has joined this computer.
+            peers = self._data.settings().peers
+            if peers and peer != peers[0]:
+                joined_address = peer
+        elif self._data.later_join.exists():  # This computer has joined, and was not the first.
+            joined_address = self._settings.address
+        certificate = (self._data.pki / CA_CERTIFICATE).read_bytes()
+        return crc32(certificate + joined_address.encode()) & _VXLAN_ID_MASK
 
     async def end(self) -> None:
         """Stop all machines, and remove their networks and mounts."""
         self._nursery.cancel_scope.cancel()
         if self._settings.cri_socket and GUEST in self._machines:
-            with trio.CancelScope(shield=True), suppress(LiveClusterError):  # it may be gone
+            # The guest's network namespace outlives the cluster, so its link to the switch must be
+            # deleted. That fails if the link is already gone.
+            with trio.CancelScope(shield=True), suppress(LiveClusterError):
                 await _run_in(self._machines[GUEST].pid, f"ip link del {DEVICE}")
         for machine in self._machines.values():
             machine.process.kill()
-        with trio.move_on_after(_END_SECONDS, shield=True):  # nothing survives that
+        with trio.move_on_after(_END_SECONDS, shield=True):  # also during a cancellation
             for machine in self._machines.values():
                 await machine.process.wait()
-                # The first process of a machine is the last to go: it waits for all others.
+                # The first process of a PID namespace ends only after all others in it.
                 while Path(f"/proc/{machine.pid}").exists():
-                    await trio.sleep(_LOOK_SECONDS)
-        with trio.move_on_after(_END_SECONDS, shield=True):  # also if a process was never reaped
+                    await trio.sleep(_POLL_SECONDS)
+        # This step has its own time limit, so that it runs even if the previous one timed out.
+        with trio.move_on_after(_END_SECONDS, shield=True):
             while not remove_groups(self._data.groups):
-                await trio.sleep(_LOOK_SECONDS)
-        with trio.move_on_after(_GUEST_SECONDS, shield=True):  # somebody else's pods may be there
+                await trio.sleep(_POLL_SECONDS)
+        # Other users of the guest's runtime may keep its cgroups busy, so this limit is short.
+        with trio.move_on_after(_GUEST_SECONDS, shield=True):
             while self._settings.cri_socket and not self._guest_groups.end():
-                await trio.sleep(_LOOK_SECONDS)
+                await trio.sleep(_POLL_SECONDS)
 
     async def ensure(self, host: str) -> int:
         """Start a host's machine if necessary; return the ID of its first process.
@@ -173,25 +210,29 @@ class Machines:
             machine.process.kill()
 
     def freeze(self, host: str, *, frozen: bool) -> bool:
-        """Freeze or resume a host's containers; return whether that includes its own process."""
-        unified = Path(f"{_GROUPS}{self._data.groups}/{host}/cgroup.freeze")
-        if unified.exists():  # in version 2 of cgroups, the node's group holds only its pods
+        """Freeze or resume a host's containers.
+
+        Returns:
+            Whether this has included the host's kactors process, as it does with cgroups v1.
+        """
+        unified = Path(f"{_CGROUP_ROOT}{self._data.groups}/{host}/cgroup.freeze")
+        if unified.exists():  # cgroups v2, where the node's group holds only its pods
             unified.write_text("1" if frozen else "0", "ascii")
-        state = self._freezer_path(host) / "freezer.state"
+        state = self._freezer_path(host) / "freezer.state"  # cgroups v1
         if not state.exists():
             return False
         state.write_text("FROZEN" if frozen else "THAWED", "ascii")
         return True
 
     def join(self, host: str, pid: int) -> None:
-        """Add a process to a host's machine, to be frozen with it."""
+        """Add a process to a host's freezer cgroup, if there is one, so `freeze` affects it."""
         group = self._freezer_path(host)
-        if group.parent.parent.exists():
+        if group.parent.parent.exists():  # the freezer of cgroups v1
             group.mkdir(parents=True, exist_ok=True)
             (group / "cgroup.procs").write_text(str(pid), "ascii")
 
     def _freezer_path(self, host: str) -> Path:
-        return Path(f"{_GROUPS}/freezer{self._data.groups}/{host}")
+        return Path(f"{_CGROUP_ROOT}/freezer{self._data.groups}/{host}")
 
     @property
     def switch(self) -> int:
@@ -199,44 +240,50 @@ class Machines:
         return self._machines[_SWITCH].pid
 
     def pid(self, host: str) -> int:
-        """Return the ID of the first process in a host's machine; 0 if it is not running."""
+        """Return the ID of the first process in a host's latest machine; 0 if it has had none."""
         machine = self._machines.get(host)
         return 0 if machine is None else machine.pid
 
     async def _create_machine(self, host: str) -> Machine:
+        """Start a host's machine, and connect it to the switch."""
         if self._settings.cri_socket and host == GUEST:
             runtime = runtime_process(self._settings.cri_socket)
             prepare_directories(self._data, host)
             self._guest_groups.begin()
-            around = ("nsenter", f"--target={runtime}", "--net", "--mount", "--")
-            machine = await self._start_machine_process(host, around, guest_script())
+            wrapper = ("nsenter", f"--target={runtime}", "--net", "--mount", "--")
+            machine = await self._start_machine_process(host, wrapper, guest_script())
         elif host in self._settings.topology.node_names:
             directory = prepare_node(self._data, host)
-            machine = await self._start_machine_process(host, _OF_NODE, node_script(str(directory)))
+            machine = await self._start_machine_process(
+                host, _UNSHARE_NODE, node_script(str(directory))
+            )
         else:
-            machine = await self._start_machine_process(host, _OF_MASTER, master_script())
+            machine = await self._start_machine_process(host, _UNSHARE_NETWORK, master_script())
         self.join(host, machine.pid)
         switch = self._machines[_SWITCH].pid
-        await _run_in(switch, f"ip link del {host} 2>/dev/null || true")  # of an earlier machine
+        # An earlier machine of this host may have left its port at the switch.
+        await _run_in(switch, f"ip link del {host} 2>/dev/null || true")
         inside, outside = wire_scripts(host, switch, wiring_of(self._settings, host))
         await _run_in(machine.pid, inside)
         await _run_in(switch, outside)
         return machine
 
     async def _start_machine_process(
-        self, host: str, around: tuple[str, ...], script: str
+        self, host: str, wrapper: tuple[str, ...], script: str
     ) -> Machine:
+        """Run a machine's script under ``wrapper``, and wait until it prints ``ready``."""
         log = self._data.log_of(f"{host}-machine")
         log.parent.mkdir(parents=True, exist_ok=True)
         with log.open("ab") as file:
             process = await trio.lowlevel.open_process(
-                [*around, "sh", "-c", script],
+                [*wrapper, "sh", "-c", script],
+                # The script ends when this pipe closes, as it does when the supervisor dies.
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=file,
                 start_new_session=True,
             )
-        assert process.stdout is not None, "it was asked for"
+        assert process.stdout is not None, "stdout is a pipe"
         reply = b""
         with trio.move_on_after(_READY_SECONDS):
             reply = bytes(await process.stdout.receive_some())
@@ -245,7 +292,7 @@ class Machines:
             lines = log.read_text(errors="replace").splitlines() or ["it printed nothing"]
             raise LiveClusterError(f"the machine of {host} cannot be created: {lines[-1]}")
         pid = process.pid
-        if "--fork" in around:
+        if "--fork" in wrapper:  # `unshare` stays outside, and its child is in the namespaces.
             children = Path(f"/proc/{pid}/task/{pid}/children").read_text(encoding="ascii")
             pid = int(children.split()[0])
         self._nursery.start_soon(self._watch, host, process)
@@ -272,21 +319,29 @@ async def _run(command: list[str]) -> None:
 
 
 def remove_groups(name: str) -> bool:
-    """Remove the cgroups of a cluster; return whether none is left."""
+    """Remove a cgroup, given by its path, and its children; return whether none is left."""
     clean = True
-    for top in (*_GROUPS.glob(f"*{name}"), *_GROUPS.glob(name.lstrip("/"))):  # versions 1 and 2
+    tops_v1 = _CGROUP_ROOT.glob(f"*{name}")  # one below each controller
+    tops_v2 = _CGROUP_ROOT.glob(name.lstrip("/"))
+    for top in (*tops_v1, *tops_v2):
+        # A cgroup can be removed only after its children, so the deepest come first.
         for group in sorted((*top.rglob("*/"), top), key=lambda path: -len(path.parts)):
             with suppress(FileNotFoundError):
                 try:
                     group.rmdir()
                 except OSError:
-                    clean = clean and group.is_file()
-        clean = clean and not top.exists()
+                    if not group.is_file():  # A cgroup's files go with it.
+                        clean = False
+        if top.exists():
+            clean = False
     return clean
 
 
 class MachineChild(Child):
-    """A process in the machine of its host; both are restarted together."""
+    """The kactors process of a host that has a machine; `Child` restarts it when it ends.
+
+    If the machine ends, the process is killed, and its restart creates a new machine.
+    """
 
     def __init__(
         self,
@@ -312,11 +367,14 @@ class MachineChild(Child):
 async def machines_for(
     data: DataDirectory, settings: LiveSettings, on_event: OnEvent, desired: DesiredFaults | None
 ) -> AsyncIterator[tuple[Callable[[str], Child], Machines | None]]:
-    """Run the machines of a cluster, if it needs them; yield them with a process factory.
+    """Run the machines of a cluster, if it has real containers.
 
     Args:
         on_event: called with each start and each end of a process.
-        desired: faults within the processes; ``None`` if there never are any.
+        desired: the faults to inject inside the processes; None if such faults are disabled.
+
+    Yields:
+        A function that returns the `Child` for a process name, and the machines, or else None.
 
     Raises:
         LiveClusterError: the machines cannot be created.

@@ -114,7 +114,7 @@ def test_the_kernels_log_says_whom_it_killed_for_memory(tmp_path: Path) -> None:
 def test_groups_of_both_versions_are_removed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, top: str
 ) -> None:
-    monkeypatch.setattr(machines, "_GROUPS", tmp_path)
+    monkeypatch.setattr(machines, "_CGROUP_ROOT", tmp_path)
     (tmp_path / top / "n1").mkdir(parents=True)
     assert machines.remove_groups("/kactors-1")
     assert not (tmp_path / top).exists()
@@ -123,7 +123,7 @@ def test_groups_of_both_versions_are_removed(
 def test_a_pause_freezes_the_pods_in_version_2(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(machines, "_GROUPS", tmp_path)
+    monkeypatch.setattr(machines, "_CGROUP_ROOT", tmp_path)
     data = DataDirectory(tmp_path)
     state = Path(f"{tmp_path}{data.groups}/n1/cgroup.freeze")
     state.parent.mkdir(parents=True)
