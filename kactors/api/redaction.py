@@ -242,4 +242,5 @@ def _spellings(value: str, *, is_encoded: bool) -> Iterator[str]:
             # Inside of a longer text in base64, such as USER:PASSWORD, only whole groups recur.
             for offset in range(3):
                 groups = data[offset : len(data) - (len(data) - offset) % 3]
-                yield from [b64encode(groups).decode()] * (len(groups) >= _LENGTH_MIN)
+                if len(groups) >= _LENGTH_MIN:
+                    yield b64encode(groups).decode()

@@ -146,12 +146,11 @@ def validate_node_status(new: Object, old: Object) -> list[FieldError]:
         return errors
     blocks, former = after.get("podCIDRs") or (), before.get("podCIDRs") or ()
     if former:
-        changes = (
-            1
-            if len(former) != len(blocks)
-            else sum(block != other for block, other in zip(blocks, former, strict=True))
-        )
-        errors += [forbidden("spec.podCIDRs", _ONLY_ONCE.format("podCIDR"))] * changes
+        error = forbidden("spec.podCIDRs", _ONLY_ONCE.format("podCIDR"))
+        if len(former) != len(blocks):
+            errors.append(error)
+        else:  # Kubernetes repeats the error for each CIDR that has changed.
+            errors += [error for new, old in zip(blocks, former, strict=True) if new != old]
     provider = before.get("providerID")
     if provider and after.get("providerID") != provider:
         path = "spec.providerID"

@@ -206,7 +206,9 @@ class _Values:
         """Return a list of valid names, each once."""
         texts = self.texts(name)
         for index, text in enumerate(texts):
-            faults = faults_of(text) or ["is there twice"] * (text in texts[:index])
+            faults = faults_of(text)
+            if not faults and text in texts[:index]:
+                faults = ["it is listed twice, so remove one"]
             if faults:
                 raise self.error(f"{name}[{index}]", f"is {text!r}: {', '.join(faults)}")
         return texts

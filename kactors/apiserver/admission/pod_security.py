@@ -248,7 +248,11 @@ def _note_violations(
 def _shown(names: list[str]) -> str:
     """Return the first of several pod names, and the number of the others."""
     others = len(names) - 1
-    return min(names) + (f" (and {others} other pod{'s' * (others > 1)})" if others else "")
+    if others == 0:
+        return min(names)
+    if others == 1:
+        return f"{min(names)} (and 1 other pod)"
+    return f"{min(names)} (and {others} other pods)"
 
 
 def _most_telling(pods: Iterable[Object]) -> list[Object]:

@@ -153,11 +153,13 @@ class Dialect:
             schema["x-kubernetes-list-map-keys"] = list(field.keys)
         if field.merge_key:
             schema["x-kubernetes-patch-merge-key"] = field.merge_key
-        strategy = (
-            ["merge"] * field.merge
-            + ["retainKeys"] * field.retain_keys
-            + ["replace"] * field.replace
-        )
+        strategy = []
+        if field.merge:
+            strategy.append("merge")
+        if field.retain_keys:
+            strategy.append("retainKeys")
+        if field.replace:
+            strategy.append("replace")
         if strategy:
             schema["x-kubernetes-patch-strategy"] = ",".join(strategy)
         return schema

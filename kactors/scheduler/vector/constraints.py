@@ -185,7 +185,7 @@ class Constraints:
             has_key = domain > 0
             together &= has_key & (counts + more > 0)
             with_keys &= has_key
-            anybody |= int(domains.counts[1:].sum()) + more * has_key > 0
+            anybody |= int(domains.counts[1:].sum()) + np.where(has_key, more, 0) > 0
         return together | (with_keys & ~anybody) if near.is_first_of_its_kind else together
 
 

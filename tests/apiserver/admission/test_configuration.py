@@ -91,7 +91,7 @@ def test_namespaces_without_labels_have_the_configured_standards(tmp_path: Path)
          "defaults.warn-version is '1.30'"),
         ({"name": "PodSecurity",
           "configuration": {**PODS, "exemptions": {"namespaces": ["a", "a"]}}},
-         r"exemptions.namespaces\[1\] is 'a': is there twice"),
+         r"exemptions.namespaces\[1\] is 'a': it is listed twice, so remove one"),
         ({"name": "PodSecurity", "configuration": {**PODS, "exemptions": {"usernames": [""]}}},
          "must not be empty"),
         ({"name": "PodSecurity", "configuration": {**PODS, "exemption": {}}},
