@@ -21,7 +21,7 @@ from kactors.apiserver.authentication.user import LOOPBACK
 from kactors.apiserver.cache.watchers import EVERYTHING
 from kactors.apiserver.registry.object_store import ObjectStore
 from kactors.apiserver.registry.write import Write
-from kactors.apiserver.service_resolver import DEFAULT_NAME
+from kactors.apiserver.service_cidrs import DEFAULT_NAME
 from kactors.apiserver.storage import ETCD_ERRORS
 from kactors.runtime import Event, sleep
 

@@ -10,7 +10,7 @@ from kactors.apiserver.authentication.user import LOOPBACK
 from kactors.apiserver.config import ApiServerConfig
 from kactors.apiserver.registry.object_store import ObjectStore
 from kactors.apiserver.registry.write import Write
-from kactors.apiserver.service_resolver import ensure_networks
+from kactors.apiserver.service_cidrs import ensure_networks
 from kactors.apiserver.storage import ETCD_ERRORS, ROOT
 from kactors.etcd.errors import LeaseNotFound
 from kactors.runtime import sleep

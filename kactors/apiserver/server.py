@@ -95,7 +95,8 @@ from kactors.apiserver.registry.object_store import ObjectStore
 from kactors.apiserver.registry.service_ranges import ServiceHooks, ServiceRanges
 from kactors.apiserver.registry.write import KindHooks
 from kactors.apiserver.resource_metrics import ResourceMetrics
-from kactors.apiserver.service_resolver import ServiceResolver, added_ranges
+from kactors.apiserver.service_cidrs import added_ranges
+from kactors.apiserver.service_resolver import ServiceResolver
 from kactors.apiserver.storage import ETCD_ERRORS, Storage, is_custom, to_api_error
 from kactors.etcd.client import EtcdClient
 from kactors.runtime import current_time
