@@ -24,7 +24,6 @@ from kactors.client.events import EventRecorder
 from kactors.client.indexer import Lister
 from kactors.client.informer import SharedInformer, SharedInformerFactory
 from kactors.client.leader_election import LeaderElectionConfig, LeaderElector
-from kactors.client.resources import GroupVersionResource
 from kactors.client.rest import Client
 from kactors.evidence.notice import Notice
 from kactors.interpreter import classes
@@ -48,8 +47,8 @@ from kactors.scheduler.effect_runner import EffectRunner, Turn, Turns
 from kactors.scheduler.effects import Effect, EvictPod
 from kactors.scheduler.errors import NotReady
 from kactors.scheduler.extenders import ExtenderClient, ExtenderFailed
-from kactors.scheduler.pod_info import volumes_of
 from kactors.scheduler.schedule_one import SchedulingAttempt, UnschedulableListener
+from kactors.scheduler.watched_kinds import LIVE_PODS, POD_GROUPS, STORAGE, VIEWED, needs_storage
 from kactors.transport.streams import network_of
 from kactors.wire import message
 
@@ -87,41 +86,6 @@ class SchedulerReport:
 @message("scheduler.inspect")
 class InspectScheduler(Request[SchedulerReport]):
     """Asks a scheduler for a report on its state."""
-
-
-#: Kinds besides pods and nodes that the plugins read, with their resources.
-VIEWED: Final = {
-    "Namespace": "namespaces",
-    "PodDisruptionBudget": "poddisruptionbudgets",
-    "ReplicaSet": "replicasets",
-    "ReplicationController": "replicationcontrollers",
-    "Service": "services",
-    "StatefulSet": "statefulsets",
-}
-
-
-#: Kinds that only pods with volumes or devices need: they are watched from the first one on.
-STORAGE: Final = {
-    "CSIDriver": "csidrivers",
-    "CSINode": "csinodes",
-    "CSIStorageCapacity": "csistoragecapacities",
-    "DeviceClass": "deviceclasses",
-    "DeviceTaintRule": "devicetaintrules",
-    "PersistentVolume": "persistentvolumes",
-    "PersistentVolumeClaim": "persistentvolumeclaims",
-    "ResourceClaim": "resourceclaims",
-    "ResourceSlice": "resourceslices",
-    "StorageClass": "storageclasses",
-    "VolumeAttachment": "volumeattachments",
-}
-
-
-#: The PodGroups of the coscheduling plugin, which users install.
-POD_GROUPS: Final = GroupVersionResource("scheduling.x-k8s.io", "v1alpha1", "podgroups")
-
-
-#: Pods that have ended hold nothing and need nothing.
-LIVE_PODS: Final = "status.phase!=Succeeded,status.phase!=Failed"
 
 
 #: Pods that are scheduled before other tasks get their turn.
@@ -187,20 +151,6 @@ class _Handler:
         """Pass a deleted object to the scheduler's core."""
         del final_state_unknown
         self.changed(self.kind, obj, None)
-
-
-def _needs_storage(pod: Object) -> bool:
-    """Return whether a pod has claims, disks or devices, possibly through extended resources."""
-    spec = pod["spec"]
-    if spec.get("resourceClaims"):
-        return True
-    if volumes_of(spec, "") is not None:
-        return True
-    return any(
-        "/" in name  # also the implicit resource of a device class, which is in kubernetes.io
-        for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ()))
-        for name in (container.get("resources") or {}).get("requests") or ()
-    )
 
 
 class Scheduler(Actor):
@@ -278,7 +228,7 @@ class Scheduler(Actor):
         """See `LeaderElector.awaits_renewal`."""
         return self._elector is not None and self._elector.awaits_renewal(self.life.system.now())
 
-    # -- what is known ---------------------------------------------------------------------
+    # -- informers -------------------------------------------------------------------------
 
     def _add_informer_handlers(self, informers: SharedInformerFactory) -> None:
         pods = informers.informer("pods", field_selector=LIVE_PODS)
@@ -310,7 +260,7 @@ class Scheduler(Actor):
             return
         now_ns = current_time_ns()
         appeared = new if old is None and kind == "pods" else None
-        if appeared is not None and not self._storage and _needs_storage(appeared):
+        if appeared is not None and not self._storage and needs_storage(appeared):
             self._observe_storage()
         try:
             match kind:
@@ -343,7 +293,7 @@ class Scheduler(Actor):
             for obj in self._informers[kind].lister.list():
                 self._changed(kind, None, obj)
 
-    # -- the works -------------------------------------------------------------------------
+    # -- scheduling ------------------------------------------------------------------------
 
     async def _run(self) -> None:
         """Wait for the caches, then schedule pods, while leading if there is an elector."""

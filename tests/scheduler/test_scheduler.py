@@ -22,13 +22,12 @@ from kactors.scheduler.config import (
     SchedulerConfig,
 )
 from kactors.scheduler.scheduler import (
-    STORAGE,
-    VIEWED,
     InspectScheduler,
     Scheduler,
     SchedulerContext,
     SchedulerReport,
 )
+from kactors.scheduler.watched_kinds import STORAGE, VIEWED
 from tests.apiserver.cluster import AUTHORITY, Api, Cluster, service_account
 from tests.apiserver.policy.rules import cluster_role_binding, user_subject
 from tests.scheduler import making

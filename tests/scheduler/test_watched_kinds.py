@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.scheduler.scheduler import _needs_storage
+from kactors.scheduler.watched_kinds import needs_storage
 
 
 @pytest.mark.parametrize("part", ["containers", "initContainers"])
@@ -18,4 +18,4 @@ from kactors.scheduler.scheduler import _needs_storage
 def test_a_resource_that_may_be_a_device_starts_the_watch_of_devices(part, resource, expected):
     container = {"name": "c", "resources": {"requests": {resource: "1"}}}
 
-    assert _needs_storage({"spec": {"containers": [], part: [container]}}) is expected
+    assert needs_storage({"spec": {"containers": [], part: [container]}}) is expected
