@@ -37,8 +37,8 @@ class RunningContainer(NamedTuple):
     """A running container on a node, whatever the apiservers know.
 
     Attributes:
-        id: made by the runtime, unique on its node and in one life of that.
-        attempt: counts its starts within the pod, from 0.
+        id: the ID from the runtime, which is unique on its node until the node reboots.
+        attempt: the number of its earlier starts in the pod.
     """
 
     node: str
@@ -62,16 +62,16 @@ class _CommittedState:
 
     def __init__(self) -> None:
         self.store: Store | None = None
-        #: The position that was committed when the present member of each host was made.
-        self._owed: dict[str, tuple[int, int]] = {}
+        #: By host: the position that was committed when the host's present member was created.
+        self._committed_at_start: dict[str, tuple[int, int]] = {}
 
     def follow(self, host: str, actor: Actor) -> None:
         """Follow a new actor, if it is a member of etcd."""
         if not isinstance(actor, MemberBase):
             return
-        self._owed[host] = _position(self.store)
+        self._committed_at_start[host] = _position(self.store)
         actor.on_applied.append(partial(self._compare, host, actor))
-        with suppress(EtcdError):  # only at the level of detail `fast` it has a store already
+        with suppress(EtcdError):  # Only with the detail `fast` does it have a store already.
             self._compare(host, actor, actor.store)
 
     def _compare(self, host: str, member: MemberBase, store: Store) -> None:
@@ -80,13 +80,13 @@ class _CommittedState:
         position = _position(store)
         if position > _position(self.store):
             self.store = store
-        elif member.leads and position < self._owed.get(host, position):
+        elif member.leads and position < self._committed_at_start.get(host, position):
             # A leader that has applied an entry of its own term has all that was committed before
-            # its election. If it has less, the disks were wiped, and its store is the new truth.
+            # its election. If it has less, the disks were wiped, and its store replaces ours.
             status = member.raft_status
             if status is not None and status.term == store.applied_term:
                 self.store = store
-                self._owed.clear()
+                self._committed_at_start.clear()
 
 
 def _position(store: Store | None) -> tuple[int, int]:
@@ -154,9 +154,9 @@ class Observer:
                 for (host, name), actor in self._actors.items()
                 if isinstance(actor, kind)
             ]
-        return [(host, actor) for host, name, actor in known if self._runs(host, name)]
+        return [(host, actor) for host, name, actor in known if self._is_running(host, name)]
 
-    def _runs(self, host: str, name: str) -> bool:
+    def _is_running(self, host: str, name: str) -> bool:
         """Return whether the host of an actor is up, and the actor does not wait to be started."""
         world_host = self._world.hosts[host]
         cell = world_host.system.cells.get(name)
@@ -165,8 +165,8 @@ class Observer:
     def informers(self) -> Iterator[tuple[str, str, SharedInformerFactory]]:
         """Yield the host, name and informers of each component that has informers."""
         for (host, name), actor in self._actors.items():
-            # As `isinstance` finds it out of a protocol, for a tenth of the price.
-            if hasattr(actor, "informers") and self._runs(host, name):
+            # `isinstance` with the protocol does the same test, but takes ten times as long.
+            if hasattr(actor, "informers") and self._is_running(host, name):
                 yield host, name, cast("HasInformers", actor).informers
 
     def apiservers(self) -> list[str]:
@@ -175,12 +175,12 @@ class Observer:
 
     def etcd_leader(self) -> str | None:
         """Return the host of the etcd leader in the latest term."""
-        led = [
+        leaders = [
             (status.term, host)
             for host, member in self.of_kind(MemberBase)
             if (status := member.raft_status) is not None and member.leads
         ]
-        return max(led)[1] if led else None
+        return max(leaders)[1] if leaders else None
 
     def scheduler_leader(self) -> str | None:
         """Return the host of the active scheduler."""
@@ -195,10 +195,12 @@ class Observer:
         hosts = self._world.hosts
         replicas: dict[str, Any] = self._replicas.get(name, {})
         leading = [
-            host for host, replica in replicas.items() if self._runs(host, name) and replica.leading
+            host
+            for host, replica in replicas.items()
+            if self._is_running(host, name) and replica.leading
         ]
-        awake = [host for host in leading if not hosts[host].machine.paused]
-        return next(iter(awake or leading), None)
+        unpaused = [host for host in leading if not hosts[host].machine.paused]
+        return next(iter(unpaused or leading), None)
 
     def lease_holder(self, name: str) -> str | None:
         """Return the holder of a Lease of ``kube-system``; None if there is none."""
@@ -208,7 +210,7 @@ class Observer:
             return None
         return None if lease is None else str(field(lease, "spec", "holderIdentity", default=""))
 
-    # -- the truth -----------------------------------------------------------------------
+    # -- stored objects ------------------------------------------------------------------
 
     def store(self) -> Store:
         """Return the store with everything that etcd has committed so far.
@@ -253,23 +255,24 @@ class Observer:
     def is_behind(self, connection: Connection) -> bool:
         """Return whether the pod that has answered is an endpoint of the Service, or selected.
 
-        A former member serves its callers as long as a stale table names it. A pod that has only
-        inherited the address must be selected by the Service, as stored now.
+        A pod that has left the Service still counts while a node's outdated table names it. A pod
+        that has only reused the address of such an endpoint counts if the Service selects it.
         """
-        end, meant = connection.end, connection.meant_uid
-        if meant == end.pod_uid or not connection.service:
+        end = connection.end  # the container or program that has answered
+        endpoint_uid = connection.meant_uid  # the pod that the endpoint names, if that is known
+        if endpoint_uid == end.pod_uid or not connection.service:
             return not connection.misrouted
-        is_heir = bool(meant) or connection.misrouted
+        address_was_reused = bool(endpoint_uid) or connection.misrouted
         try:
             pod = self._shared_object("pods", end.pod, end.namespace)
             namespace, _, name = connection.service.rpartition("/")
             service = self._shared_object("services", name, namespace)
         except NotReady:
-            return not is_heir
+            return not address_was_reused
         if service is None or pod is None or uid_of(pod) != end.pod_uid:
             return False
         selector = field(service, "spec", "selector", default={})
-        if is_heir and (not selector or end.namespace != namespace):
+        if address_was_reused and (not selector or end.namespace != namespace):
             return False
         labels = labels_of(pod)
         return all(labels.get(key) == value for key, value in selector.items())
@@ -296,10 +299,20 @@ class Observer:
             sandboxes = {sandbox.id: sandbox for sandbox in life.runtime.sandboxes()}
             for container in life.runtime.containers():
                 if container.running:
-                    box = sandboxes[container.sandbox_id]
-                    owner = (node, box.namespace, box.name, container.pod_uid)
-                    details = (container.name, container.image, container.id, container.attempt)
-                    running.append(RunningContainer(*owner, *details, box.ip))
+                    sandbox = sandboxes[container.sandbox_id]
+                    running.append(
+                        RunningContainer(
+                            node=node,
+                            namespace=sandbox.namespace,
+                            pod=sandbox.name,
+                            pod_uid=container.pod_uid,
+                            name=container.name,
+                            image=container.image,
+                            id=container.id,
+                            attempt=container.attempt,
+                            ip=sandbox.ip,
+                        )
+                    )
         return running
 
     def node_of_pod(self, selector: str) -> str | None:

@@ -68,22 +68,24 @@ _NETWORK_RETRY_SECONDS: Final = 1.0
 #: A container may free memory, and a pod may be deleted by force, without waking this worker.
 _RESIZE_RETRY_SECONDS: Final = 10.0
 _GRACE_SECONDS: Final = 30
-_MOMENT: Final = 1e-6  # less might be no time at all: clocks count nanoseconds, sums do not
-_LONG: Final = 1e6
+#: A shorter pause might be rounded to no time at all, and the worker would spin.
+_PAUSE_SECONDS_MIN: Final = 1e-6
+_PAUSE_SECONDS_MAX: Final = 1e6
 _NO_ACTIONS: Final = PodActions()
 
 
 class PodWorker:
-    """Runs one pod; see the module.
+    """Runs one pod. An iteration of its sync loop is called a turn.
 
     Args:
         node: the node's shared services.
         pod: the pod, from an apiserver.
 
     Attributes:
-        pod: see above; the latest.
-        admitted: the node has taken it; false again if it is gone, or only a stuck volume is left.
-        finished: nothing of it is left here.
+        pod: the latest version of the pod.
+        admitted: whether the pod holds resources of the node. It becomes false again when the pod
+            is removed from the API, or when only a volume that cannot be unmounted is left.
+        finished: whether its containers, sandbox and volumes are removed.
         past: the final containers of a pod that has ended and is not deleted yet.
     """
 
@@ -97,11 +99,13 @@ class PodWorker:
         self._gone = False
         self._failure: PodFailure | None = None
         self._rejection: Rejection | None = None
-        self._over_since: float | None = None
-        self._redefined: dict[str, None] = {}
-        self._reported: dict[str, None] = {}
+        self._terminating_since: float | None = None
+        # Ordered sets of container IDs: those that were killed in order to be restarted, and those
+        # for which the termination has recorded the Event "Killing".
+        self._killed_for_restart: dict[str, None] = {}
+        self._killing_reported: dict[str, None] = {}
         self._stopper = ContainerStopper(node.runtime, self._begin_hook)
-        self._grace_at_most = inf
+        self._grace_max = inf
         self._stopped_sandbox = ""
         self._resizer = PodResizer(node, pod, self._stop)
         self._starter = ContainerStarter(node, self._stopper, self._stop_container)
@@ -118,13 +122,14 @@ class PodWorker:
             relists=node.relists,
         )
         self._mounts = PodMounts(node)
-        self._news = False
+        self._is_woken = False
         self._has_reported = False
         self._is_killed_by_sync = False
+        # No turn begins before this time, which is that of the next relist.
         self._not_before = -inf
-        self._resting: Waiter[None] | None = None
-        self._busy: CancelScope | None = None
-        self._refresh: CancelScope | None = None
+        self._sleeper: Waiter[None] | None = None
+        self._actions_scope: CancelScope | None = None
+        self._refresh_scope: CancelScope | None = None
 
     # -- called by the kubelet -----------------------------------------------------------
 
@@ -132,7 +137,7 @@ class PodWorker:
         """Process a new version of the pod."""
         before, self.pod = self.pod, pod
         if is_being_deleted(pod):
-            self._drop_work()
+            self._cancel_actions()
         ended = is_terminal(pod.get("status") or {}) and self.runs_on
         # The kubelet's own statuses also come back, and are no reason for a turn.
         if ended or _mutable_parts(before) != _mutable_parts(pod):
@@ -143,7 +148,7 @@ class PodWorker:
         """Process the deletion of the pod from the API."""
         self._gone = True
         self.admitted = False  # even while its containers run; source: ``GetActivePods``
-        self._drop_work()
+        self._cancel_actions()
         self.wake()
 
     def fail(self, failure: PodFailure, grace: float) -> None:
@@ -153,10 +158,10 @@ class PodWorker:
             failure: the reason for the status.
             grace: the maximum grace period of its containers, in seconds.
         """
-        if self._over_since is None:
-            self._failure, self._grace_at_most = failure, grace
-            self._mark_ended()
-            self._drop_work()
+        if self._terminating_since is None:
+            self._failure, self._grace_max = failure, grace
+            self._begin_termination()
+            self._cancel_actions()
             self.wake()
 
     def retry_resize(self) -> None:
@@ -167,7 +172,7 @@ class PodWorker:
     @property
     def runs_on(self) -> bool:
         """True if the pod was admitted and is not terminating."""
-        return self.admitted and self._over_since is None
+        return self.admitted and self._terminating_since is None
 
     @property
     def allocated(self) -> Object:
@@ -181,11 +186,11 @@ class PodWorker:
 
     def wake(self) -> None:
         """Wake the worker for another turn."""
-        self._news = True
-        if self._refresh is not None:
-            self._refresh.cancel()
-        if self._resting is not None:
-            self._resting.wake(None)
+        self._is_woken = True
+        if self._refresh_scope is not None:
+            self._refresh_scope.cancel()
+        if self._sleeper is not None:
+            self._sleeper.wake(None)
 
     def container_ended(self) -> None:
         """Process the exit of a container: at once if this worker waits for it."""
@@ -196,12 +201,12 @@ class PodWorker:
     def _await_relist(self) -> None:
         """Take another turn after the next relist, and none before it."""
         if self._node.relists is not None:
-            self._not_before, self._news = self._node.relists.after(current_time()), True
+            self._not_before, self._is_woken = self._node.relists.after(current_time()), True
 
-    def _drop_work(self) -> None:
+    def _cancel_actions(self) -> None:
         """Cancel the current work, for example an image pull, because the pod is terminating."""
-        if self._busy is not None:
-            self._busy.cancel()
+        if self._actions_scope is not None:
+            self._actions_scope.cancel()
 
     # -- turns ---------------------------------------------------------------------------
 
@@ -211,20 +216,22 @@ class PodWorker:
             if (left := self._not_before - current_time()) > 0:
                 await sleep(left)
             await self._node.process.work(costs.SYNC_POD, "pods of the kubelet")
-            self._news = False
+            self._is_woken = False
             pause = await self._turn()
             if self.finished:
                 return
-            if not self._news and pause > 0:
-                self._resting = waiter()
-                await self._resting.wait_for(min(max(pause, _MOMENT), _LONG), None)
-                self._resting = None
+            if not self._is_woken and pause > 0:
+                self._sleeper = waiter()
+                await self._sleeper.wait_for(
+                    min(max(pause, _PAUSE_SECONDS_MIN), _PAUSE_SECONDS_MAX), None
+                )
+                self._sleeper = None
 
     async def _turn(self) -> float:
         """Execute the next actions; return the seconds until further ones are due."""
-        if self._over_since is None:
-            await self._consider_the_end()
-        if self._over_since is not None:
+        if self._terminating_since is None:
+            await self._check_for_termination()
+        if self._terminating_since is not None:
             return await self._terminate()
         view = self._runtime_state()
         self._prober.follow(self.pod, view)
@@ -234,26 +241,32 @@ class PodWorker:
         # While a resize is pending, a container that starts gets the allocated resources, not the
         # requested ones.
         pod = self.pod if self._resizer.pending is None else self.allocated
-        actions = compute_pod_actions(pod, view, self._prober.results, self._redefined, ended)
+        actions = compute_pod_actions(
+            pod, view, self._prober.results, self._killed_for_restart, ended
+        )
         if actions.kill_pod and view.running and self._node.relists and not is_terminal(status):
             # The last sidecars are stopped by an ordinary sync, and only a later one sees the end.
             self._is_killed_by_sync = True
             return min(self._stop_all(view.running), self._deadline() - self._wall_seconds())
         if actions.kill_pod or is_terminal(status):
-            self._mark_ended()
+            self._begin_termination()
             self._await_relist()
             return 0.0
         # Cancelled when the pod has to end, so that a hanging pull or mount does not delay that.
-        with cancel_scope() as self._busy:
+        with cancel_scope() as self._actions_scope:
             pause = await self._perform_actions(pod, view, actions, ended)
-        dropped, self._busy, self._refresh = self._busy.cancelled_caught, None, None
+        dropped, self._actions_scope, self._refresh_scope = (
+            self._actions_scope.cancelled_caught,
+            None,
+            None,
+        )
         if dropped or is_being_deleted(self.pod) or self._gone:
             return 0.0
         before, view = view, self._runtime_state()
         if self._node.relists is None:
             self._prober.follow(self.pod, view)
             # A resting pod's status was computed above, and is not computed a second time.
-            if actions != _NO_ACTIONS or view != before or self._news or self.pod is not pod:
+            if actions != _NO_ACTIONS or view != before or self._is_woken or self.pod is not pod:
                 self._report_status(view)
         elif view != before:
             pause = 0.0
@@ -276,7 +289,7 @@ class PodWorker:
     def _wall_seconds(self) -> float:
         return self._node.host.clock.wall_ns() / NANOSECONDS
 
-    # -- running on ----------------------------------------------------------------------
+    # -- actions -------------------------------------------------------------------------
 
     async def _perform_actions(
         self, pod: Object, view: PodRuntime, actions: PodActions, ended: Mapping[str, int]
@@ -295,15 +308,17 @@ class PodWorker:
                 return pause
             sandbox_seen_at = self._node.relists.after(current_time())
             view = self._runtime_state()  # the same sync starts the containers
-            actions = compute_pod_actions(pod, view, self._prober.results, self._redefined, ended)
+            actions = compute_pod_actions(
+                pod, view, self._prober.results, self._killed_for_restart, ended
+            )
         if actions.start_over is not None:
             return self._starter.start_over(self.pod, view, ended)
         for kill in actions.kill:
             self._stop(kill)
-        killed = self._killed(view) if self._redefined else []
+        killed = self._killed(view) if self._killed_for_restart else []
         for killed_container in killed:
             # This is its restart; after it, the exit code decides.
-            del self._redefined[killed_container.id]
+            del self._killed_for_restart[killed_container.id]
             self._await_relist()
         pause = inf
         if not self._mounts.are_ready(pod):
@@ -326,10 +341,10 @@ class PodWorker:
 
         Upstream does that in the background, so a silent API server must not delay a restart.
         """
-        if pause <= 0 or self._news or self._stopper.busy:
+        if pause <= 0 or self._is_woken or self._stopper.busy:
             return pause
         until = current_time() + pause
-        with cancel_scope(deadline=until) as self._refresh:
+        with cancel_scope(deadline=until) as self._refresh_scope:
             return min(await self._mounts.keep_up(self.pod), until - current_time())
         self._mounts.is_stale = True
         return 0.0
@@ -360,13 +375,17 @@ class PodWorker:
         """Begin to stop one container."""
         if not self._stopper.stops(kill.container):
             if kill.restart:
-                self._redefined[kill.container.id] = None
+                self._killed_for_restart[kill.container.id] = None
             self._stop_container(kill.container, kill.message, kill.probe)
 
     def _killed(self, view: PodRuntime) -> list[ContainerStatus]:
         """Return the containers that were stopped for a restart and have ended."""
         latest = view.latest.values()
-        return [status for status in latest if status.id in self._redefined and not status.running]
+        return [
+            status
+            for status in latest
+            if status.id in self._killed_for_restart and not status.running
+        ]
 
     def _stop_container(
         self, container: ContainerStatus, message: str, probe: ProbeKind | None = None
@@ -391,12 +410,12 @@ class PodWorker:
 
         self._node.start_soon(run, name=f"preStop hook of {container.name}")
 
-    # -- the end -------------------------------------------------------------------------
+    # -- termination ---------------------------------------------------------------------
 
-    async def _consider_the_end(self) -> None:
+    async def _check_for_termination(self) -> None:
         """Check whether the pod has to be terminated, for example because of its deadline."""
         if self._gone or is_being_deleted(self.pod) or is_terminal(self.pod.get("status") or {}):
-            self._mark_ended()
+            self._begin_termination()
             return
         if not self.admitted:
             rejection = None
@@ -406,7 +425,7 @@ class PodWorker:
             if rejection is not None:
                 self._node.tell(self.pod, WARNING, rejection.reason, rejection.message)
                 self._rejection = rejection
-                self._mark_ended()
+                self._begin_termination()
                 return
             self.admitted = True
             if self.allocated is not self.pod:  # a new kubelet admits all pods before any resize
@@ -415,7 +434,7 @@ class PodWorker:
             message = "Pod was active on the node longer than the specified deadline"
             self._failure = PodFailure(DEADLINE_EXCEEDED, message)
             self._node.tell(self.pod, NORMAL, DEADLINE_EXCEEDED, message)
-            self._mark_ended()
+            self._begin_termination()
 
     def _deadline(self) -> float:
         """Return the pod's active deadline on the wall clock."""
@@ -425,9 +444,9 @@ class PodWorker:
             return inf
         return float(parse_time(start) / NANOSECONDS + seconds)
 
-    def _mark_ended(self) -> None:
-        self._over_since = current_time()
-        self._redefined.clear()
+    def _begin_termination(self) -> None:
+        self._terminating_since = current_time()
+        self._killed_for_restart.clear()
         self._resizer.give_up()
         self._prober.end()
 
@@ -437,11 +456,11 @@ class PodWorker:
         seconds = metadata.get("deletionGracePeriodSeconds")
         if seconds is None:
             seconds = self.pod["spec"].get("terminationGracePeriodSeconds", _GRACE_SECONDS)
-        return max(1.0, min(float(seconds), self._grace_at_most))
+        return max(1.0, min(float(seconds), self._grace_max))
 
     async def _terminate(self) -> float:
         """Continue the termination; return the seconds until the next action."""
-        assert self._over_since is not None, "nothing is terminated before its end has begun"
+        assert self._terminating_since is not None, "nothing is terminated before its end has begun"
         view = self._runtime_state()
         running = view.running
         if not running:
@@ -461,8 +480,8 @@ class PodWorker:
     def _stop_all(self, running: Collection[ContainerStatus]) -> float:
         """Go on stopping the pod's containers; return the seconds until the next signal."""
         for container in running:
-            if container.id not in self._reported:
-                self._reported[container.id] = None
+            if container.id not in self._killing_reported:
+                self._killing_reported[container.id] = None
                 self._node.tell(self.pod, NORMAL, "Killing", f"Stopping container {container.name}")
             if not self._stopper.stops(container):
                 after = self._ends_before(container.name)
@@ -527,7 +546,7 @@ class PodWorker:
         if not self._has_reported and view.sandbox is None and not is_terminal(old):
             old = after_reboot(old, self._node.booted_ns)
         self._has_reported = True
-        if self._redefined and self._killed(view):
+        if self._killed_for_restart and self._killed(view):
             return old  # it was killed to be restarted, and is not over
         if is_terminal(old) and not view.latest:
             status = old  # it had ended before this kubelet began, and nothing is left to look at

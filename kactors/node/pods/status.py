@@ -33,7 +33,7 @@ from kactors.node.pods.probes import ProbeResults
 TERMINAL = ("Succeeded", "Failed")
 
 STATUSES = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
-"""The lists of container statuses in a pod's."""
+"""The lists of container statuses in a ``PodStatus``."""
 
 DEADLINE_EXCEEDED = "DeadlineExceeded"
 DISRUPTION = "DisruptionTarget"
@@ -46,7 +46,8 @@ class PodFailure:
 
     Attributes:
         reason, message: the reason and the message of the pod's status.
-        disruption: the node ends it; its condition ``DisruptionTarget`` says so.
+        disruption: whether the kubelet terminates the pod because of the node, as in an eviction.
+            The pod then gets the condition ``DisruptionTarget``.
     """
 
     reason: str
@@ -65,7 +66,7 @@ def pod_phase(
     containers: Sequence[Object],
     *,
     initialised: bool = False,
-    over: bool = False,
+    terminated: bool = False,
 ) -> str:
     """Return the phase of a pod, which follows from its container statuses.
 
@@ -74,31 +75,35 @@ def pod_phase(
         init: the statuses of the init containers, in order.
         initialised: whether a container was started in the present sandbox; after that, a
             restarting sidecar does not make the pod ``Pending``.
-        over: whether the pod was terminated, so that no container will be started.
+        terminated: whether the pod was terminated, so that no container will be started.
     """
     spec = pod["spec"]
     pending = running = False
     for container, status in zip(spec.get("initContainers") or (), init, strict=True):
-        end = _last_end(status)
-        runs = "running" in status["state"]
+        termination = _last_termination(status)
+        is_running = "running" in status["state"]
         if is_sidecar(container):
-            running |= runs
-            pending |= (end is None) if not runs else not (status.get("started") or initialised)
-        elif runs or end is None:
+            if is_running:
+                running = True
+                if not status.get("started") and not initialised:
+                    pending = True
+            elif termination is None:
+                pending = True
+        elif is_running or termination is None:
             pending = True
-        elif end["exitCode"] != 0 and not _will_restart(pod, container, end):
+        elif termination["exitCode"] != 0 and not _will_restart(pod, container, termination):
             return "Failed"
-    ends = []
+    stopped = []
     for container, status in zip(spec["containers"], containers, strict=True):
         if "running" in status["state"]:
             running = True
-        elif (end := _last_end(status)) is None:
+        elif (termination := _last_termination(status)) is None:
             pending = True
         else:
-            ends.append((container, end))
+            stopped.append((container, termination))
     if pending:
-        return "Failed" if over else "Pending"
-    if running or (not over and any(_will_restart(pod, *end) for end in ends)):
+        return "Failed" if terminated else "Pending"
+    if running or (not terminated and any(_will_restart(pod, *pair) for pair in stopped)):
         return "Running"
     codes = [
         (container["state"].get("terminated") or {}).get("exitCode") for container in containers
@@ -112,25 +117,25 @@ def _phase_of(
     init: Sequence[Object],
     containers: Sequence[Object],
     *,
-    over: bool,
+    terminated: bool,
 ) -> str:
     started = any(runtime.current(container["name"]) for container in pod["spec"]["containers"])
-    phase = pod_phase(pod, init, containers, initialised=started, over=over)
-    if phase in TERMINAL and not over and restarts_all(pod, runtime) is not None:
+    phase = pod_phase(pod, init, containers, initialised=started, terminated=terminated)
+    if phase in TERMINAL and not terminated and restarts_all(pod, runtime) is not None:
         return "Running"  # its containers have ended so that all can start anew
     return phase
 
 
-def _last_end(status: Object) -> Object | None:
+def _last_termination(status: Object) -> Object | None:
     """Return the last termination state of a stopped container; ``None`` if it never ran."""
     state = status["state"] if "terminated" in status["state"] else status.get("lastState") or {}
-    end: Object | None = state.get("terminated")
-    return end
+    termination: Object | None = state.get("terminated")
+    return termination
 
 
-def _will_restart(pod: Object, container: Object, end: Object) -> bool:
-    return end.get("reason") == RESTARTING_ALL.reason or should_restart(
-        pod, container, end["exitCode"]
+def _will_restart(pod: Object, container: Object, termination: Object) -> bool:
+    return termination.get("reason") == RESTARTING_ALL.reason or should_restart(
+        pod, container, termination["exitCode"]
     )
 
 
@@ -163,19 +168,20 @@ def generate_pod_status(
         minor: the second number of the cluster's release.
     """
     init, containers, ephemeral = _container_statuses(pod, runtime, probes, old, waiting or {})
-    phase = _phase_of(pod, runtime, init, containers, over=over)
+    phase = _phase_of(pod, runtime, init, containers, terminated=over)
     if over:
         mark_lost(init, containers, sidecar_started=_last_sidecar_started(pod, old))
-    fails = failure is not None or phase in TERMINAL
-    ending = fails and not is_terminal(old) and bool(runtime.running)
-    if failure is not None and not (ending and failure.disruption):
+    becomes_terminal = (failure is not None or phase in TERMINAL) and not is_terminal(old)
+    # The pod's outcome is decided, but some of its containers still run.
+    terminating = becomes_terminal and bool(runtime.running)
+    if failure is not None and not (terminating and failure.disruption):
         # Upstream lets the exit codes decide, except after a deadline. Those of simulated
         # containers are only assumed, and must not turn an interrupted Job into a complete one.
         is_real = all(container.is_real for container in runtime.latest.values())
         if phase != "Succeeded" or not is_real or failure.reason == DEADLINE_EXCEEDED:
             phase = "Failed"
     if is_terminal(old):
-        phase = old["phase"]  # it never goes back
+        phase = old["phase"]  # A terminal phase never changes.
     status: Object = {
         "phase": phase,
         "hostIP": host_ip.partition(",")[0],
@@ -191,7 +197,7 @@ def generate_pod_status(
     if generation_of(pod):
         status["observedGeneration"] = generation_of(pod)
     _add_addresses(status, pod, runtime, old)
-    if failure is not None and not ending and phase == "Failed":
+    if failure is not None and not terminating and phase == "Failed":
         status["reason"], status["message"] = failure.reason, failure.message
     elif old.get("phase") == status["phase"]:
         status.update({name: old[name] for name in ("reason", "message") if name in old})
@@ -199,14 +205,14 @@ def generate_pod_status(
     containers.sort(key=itemgetter("name"))  # only now: conditions name them in the spec's order
     # The phase stays until all containers have stopped. The scheduler would give their resources to
     # a pod that this node then rejects (https://github.com/kubernetes/kubernetes/issues/106884).
-    if ending and is_terminal(status):
+    if terminating and is_terminal(status):
         status["phase"] = old.get("phase") or "Pending"
-    if failure is not None and failure.disruption and not ending:
-        why_gone = {"reason": TERMINATED_BY_KUBELET, "message": failure.message}
+    if failure is not None and failure.disruption and not terminating:
+        details = {"reason": TERMINATED_BY_KUBELET, "message": failure.message}
         conditions = [
             condition for condition in status["conditions"] if condition["type"] != DISRUPTION
         ]
-        condition = condition_of(DISRUPTION, True, why_gone, old, format_time(now_ns))
+        condition = condition_of(DISRUPTION, True, details, old, format_time(now_ns))
         status["conditions"] = [*conditions, observed(condition, pod)]
     return status
 
@@ -240,29 +246,29 @@ def _container_statuses(
 ) -> tuple[list[Object], list[Object], list[Object]]:
     """Return the statuses of init containers, containers and ephemeral containers."""
     spec = pod["spec"]
-    why = dict(waiting)
-    why.setdefault(
+    reasons = dict(waiting)
+    # The empty name holds the reason for containers that have none of their own.
+    reasons.setdefault(
         "", Waiting("PodInitializing" if spec.get("initContainers") else "ContainerCreating")
     )
     if (get_condition({"status": old}, ALL_RESTARTING) or {}).get("status") == "True":
-        why[""] = RESTARTING_ALL
-    before: dict[str, Object] = {
+        reasons[""] = RESTARTING_ALL
+    previous: dict[str, Object] = {
         container["name"]: container for name in STATUSES for container in old.get(name) or ()
     }
     init, containers = (
         [
-            container_status(pod, container, runtime, probes, before, why)
+            container_status(pod, container, runtime, probes, previous, reasons)
             for container in spec.get(field) or ()
         ]
         for field in ("initContainers", "containers")
     )
     for init_spec, init_status in zip(spec.get("initContainers") or (), init, strict=True):
         if not is_sidecar(init_spec):
-            init_status["ready"] = (init_status["state"].get("terminated") or {}).get(
-                "exitCode"
-            ) == 0
+            termination = init_status["state"].get("terminated") or {}
+            init_status["ready"] = termination.get("exitCode") == 0
     ephemeral = [
-        _ephemeral_status(pod, container, runtime, before, why)
+        _ephemeral_status(pod, container, runtime, previous, reasons)
         for container in spec.get("ephemeralContainers") or ()
     ]
     return init, containers, ephemeral

@@ -53,8 +53,16 @@ class Chosen:
 
 
 @record(eq=False)
-class _Wanted:
-    """A device request, or one of its alternatives."""
+class _Request:
+    """A device request, or one of its alternatives.
+
+    Attributes:
+        claim: the namespace and name of its ResourceClaim.
+        parent: the name of the request of which it is an alternative; otherwise empty.
+        selectors: the CEL expressions of its class and its own, each after a label for errors.
+        count: the number of devices that it needs.
+        all_devices: with ``allocationMode: All``, the devices that it must get; otherwise None.
+    """
 
     claim: str
     name: str
@@ -62,7 +70,7 @@ class _Wanted:
     spec: Object
     selectors: tuple[tuple[str, str], ...]
     count: int
-    everything: tuple[Device, ...] | None
+    all_devices: tuple[Device, ...] | None
 
 
 class Allocator:
@@ -101,18 +109,19 @@ class Allocator:
         """
         # Devices in use matter only to requests with admin access, or for all devices.
         requests = [request for claim in claims for request in _device_requests(claim)]
-        every = any(map(_needs_all_devices, requests))
+        includes_used = any(map(_needs_all_devices, requests))
         in_use = self._inventory.in_use
         self._devices = [
             (pool, device)
             for pool in sorted(self._pools, key=_POOL_ORDER)
             if pool.complete
             for device in pool.devices
-            if (every or device.capacity is not None or not in_use(device.id))
+            if (includes_used or device.capacity is not None or not in_use(device.id))
             and self._reaches(device)
         ]
         wanted = [
-            [self._read(claim, request) for request in _device_requests(claim)] for claim in claims
+            [self._alternatives_of(claim, request) for request in _device_requests(claim)]
+            for claim in claims
         ]
         for claim, alternatives in zip(claims, wanted, strict=True):
             _check_count(claim, alternatives)
@@ -120,7 +129,7 @@ class Allocator:
         allocations: list[list[Chosen]] = [[] for _ in claims]
         return allocations if self._claim(wanted, rules, allocations, 0) else None
 
-    def _read(self, claim: Object, request: Object) -> list[_Wanted]:
+    def _alternatives_of(self, claim: Object, request: Object) -> list[_Request]:
         """Return the alternatives of a request."""
         exactly = request.get("exactly")
         choices = (exactly,) if exactly is not None else request.get("firstAvailable") or ()
@@ -131,7 +140,7 @@ class Allocator:
 
     def _resolve_request(
         self, claim: Object, name: str, spec: Object, *, alternative: bool
-    ) -> _Wanted:
+    ) -> _Request:
         class_name = spec.get("deviceClassName") or ""
         device_class = self._class_of(class_name)
         if device_class is None:
@@ -145,7 +154,7 @@ class Allocator:
             for owner, part in owners.items()
             for index, selector in enumerate(part.get("selectors") or ())
         )
-        everything = None
+        all_devices = None
         count = spec.get("count") or 1
         if spec.get("allocationMode") == "All":
             for pool in self._pools:
@@ -154,22 +163,22 @@ class Allocator:
                         f"claim {key_of(claim)}, request {name}: asks for all devices, but "
                         f"resource pool {pool.driver}/{pool.name} is currently being updated"
                     )
-            everything = tuple(
+            all_devices = tuple(
                 device
                 for _, device in self._devices
                 if selected(device, selectors)
                 and _is_large_enough(device, spec)
                 and (device.capacity is None or self._share(spec, device) is not None)
             )
-            count = len(everything)
-        return _Wanted(
+            count = len(all_devices)
+        return _Request(
             claim=key_of(claim),
             name=spec["name"] if alternative else name,
             parent=name if alternative else "",
             spec=spec,
             selectors=selectors,
             count=count,
-            everything=everything,
+            all_devices=all_devices,
         )
 
     # -- the search ------------------------------------------------------------------------
@@ -197,7 +206,7 @@ class Allocator:
 
     def _devices_of(
         self,
-        wanted: _Wanted,
+        wanted: _Request,
         missing: int,
         start: int,
         allocation: list[Chosen],
@@ -207,8 +216,8 @@ class Allocator:
         """Find the remaining devices of a request from a position on, then those of the others."""
         if not missing:
             return then()
-        if wanted.everything is not None:
-            device = wanted.everything[len(wanted.everything) - missing]
+        if wanted.all_devices is not None:
+            device = wanted.all_devices[len(wanted.all_devices) - missing]
             pool = next(pool for pool, candidate in self._devices if candidate is device)
             if not self._is_free(wanted, device, allocation):
                 return False
@@ -247,7 +256,7 @@ class Allocator:
                 hopeless.add(kind)
         return False
 
-    def _is_free(self, wanted: _Wanted, device: Device, allocation: Sequence[Chosen]) -> bool:
+    def _is_free(self, wanted: _Request, device: Device, allocation: Sequence[Chosen]) -> bool:
         """Return whether a request may have a device, as far as its other users are concerned."""
         if device.capacity is not None:
             return True
@@ -261,7 +270,7 @@ class Allocator:
 
     def _take(
         self,
-        wanted: _Wanted,
+        wanted: _Request,
         pool: Pool,
         device: Device,
         allocation: list[Chosen],
@@ -290,7 +299,7 @@ class Allocator:
         if draws and not (self._is_compatible(pool, device) and self._count(pool, device, 1)):
             return None
         if not all(_keeps(rule, chosen, allocation) for rule in rules):
-            if wanted.everything is not None:
+            if wanted.all_devices is not None:
                 raise AllocationError(
                     f"claim {wanted.claim}, request {wanted.name}: cannot add device "
                     f"{'/'.join(device.id)} because a claim constraint would not be satisfied"
@@ -350,10 +359,10 @@ class Allocator:
         if used is None:
             used = self._inventory.consumed(device.id)
         taken: dict[str, int] = {}
-        for name, there in (device.capacity or {}).items():
+        for name, capacity in (device.capacity or {}).items():
             policy = device.obj["capacity"][name].get("requestPolicy")
-            amount = _by_policy(asked.get(name), there, policy)
-            if amount is None or used.get(name, 0) + amount > there:
+            amount = _by_policy(asked.get(name), capacity, policy)
+            if amount is None or used.get(name, 0) + amount > capacity:
                 return None
             taken[name] = amount
         return taken
@@ -364,7 +373,7 @@ def _device_requests(claim: Object) -> Sequence[Object]:
     return requests
 
 
-def _check_count(claim: Object, requests: Sequence[Sequence[_Wanted]]) -> None:
+def _check_count(claim: Object, requests: Sequence[Sequence[_Request]]) -> None:
     """Raise `AllocationError` if even the smallest alternatives are too many for one claim."""
     total = 0
     for alternatives in filter(None, requests):
@@ -383,8 +392,8 @@ def _is_large_enough(device: Device, request: Object) -> bool:
     asked = field(request, "capacity", "requests")
     if not asked:
         return True
-    there = amounts_of(device.obj.get("capacity") or {})
-    return all(amount <= there.get(name, -1) for name, amount in amounts_of(asked).items())
+    capacities = amounts_of(device.obj.get("capacity") or {})
+    return all(amount <= capacities.get(name, -1) for name, amount in amounts_of(asked).items())
 
 
 def _needs_all_devices(request: Object) -> bool:
@@ -394,13 +403,13 @@ def _needs_all_devices(request: Object) -> bool:
     )
 
 
-def _by_policy(asked: int | None, there: int, policy: Object | None) -> int | None:
+def _by_policy(asked: int | None, capacity: int, policy: Object | None) -> int | None:
     """Return the amount that a request consumes; None if the request policy forbids it."""
     if policy is None:
-        return there if asked is None else asked
+        return capacity if asked is None else asked
     if asked is None:
         default = policy.get("default")
-        return there if default is None else amounts_of({"": default})[""]
+        return capacity if default is None else amounts_of({"": default})[""]
     valid = policy.get("validRange")
     if valid is not None:
         bounds = amounts_of(valid)

@@ -42,7 +42,7 @@ def statuses(letters: str) -> list[Object]:
 
 
 @pytest.mark.parametrize(
-    ("policy", "containers", "over", "phase"),
+    ("policy", "containers", "terminated", "phase"),
     [
         (ALWAYS, "WW", False, "Pending"), (ALWAYS, "RR", False, "Running"),
         (ALWAYS, "SS", False, "Running"), (ALWAYS, "SS", True, "Succeeded"),
@@ -57,10 +57,12 @@ def statuses(letters: str) -> list[Object]:
         (ON_FAILURE, "Rs", False, "Running"),
     ],
 )  # fmt: skip
-def test_containers_make_the_phase(policy: str, containers: str, over: bool, phase: str) -> None:
-    """By the restart policy, and whether the pod is over."""
+def test_containers_make_the_phase(
+    policy: str, containers: str, terminated: bool, phase: str
+) -> None:
+    """By the restart policy, and whether the pod was terminated."""
     one = pod(containers=[container("a"), container("b")], restartPolicy=policy)
-    assert pod_phase(one, [], statuses(containers), over=over) == phase
+    assert pod_phase(one, [], statuses(containers), terminated=terminated) == phase
 
 
 @pytest.mark.parametrize(
@@ -81,7 +83,7 @@ def test_init_containers_come_first(policy: str, init: str, containers: str, pha
 
 
 @pytest.mark.parametrize(
-    ("policy", "sidecar", "containers", "over", "phase"),
+    ("policy", "sidecar", "containers", "terminated", "phase"),
     [
         (ALWAYS, "W", "WW", False, "Pending"), (ALWAYS, "R", "WW", False, "Pending"),
         (ALWAYS, "S", "WW", False, "Pending"), (ALWAYS, "s", "WW", False, "Pending"),
@@ -98,14 +100,16 @@ def test_init_containers_come_first(policy: str, init: str, containers: str, pha
     ],
 )  # fmt: skip
 def test_a_sidecar_counts_until_the_containers_have_ended(
-    policy: str, sidecar: str, containers: str, over: bool, phase: str
+    policy: str, sidecar: str, containers: str, terminated: bool, phase: str
 ) -> None:
     """While it runs the pod does; how it ends does not matter."""
     side = container("x", restartPolicy="Always")
     parts = [container("a"), container("b")]
     one = pod(containers=parts, initContainers=[side], restartPolicy=policy)
     ran = containers != "WW"
-    found = pod_phase(one, statuses(sidecar), statuses(containers), initialised=ran, over=over)
+    found = pod_phase(
+        one, statuses(sidecar), statuses(containers), initialised=ran, terminated=terminated
+    )
     assert found == phase
 
 
