@@ -83,12 +83,10 @@ def pod_phase(
         termination = _last_termination(status)
         is_running = "running" in status["state"]
         if is_sidecar(container):
-            if is_running:
-                running = True
-                if not status.get("started") and not initialised:
-                    pending = True
-            elif termination is None:
-                pending = True
+            is_starting = is_running and not status.get("started") and not initialised
+            never_ran = not is_running and termination is None
+            running |= is_running
+            pending |= is_starting or never_ran
         elif is_running or termination is None:
             pending = True
         elif termination["exitCode"] != 0 and not _will_restart(pod, container, termination):
