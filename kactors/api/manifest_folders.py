@@ -36,6 +36,13 @@ _TOP_KEY: Final = re.compile(r"^(apiVersion|kind|metadata):", re.MULTILINE)
 _LIKELY_KEY: Final = re.compile(
     r"""(?:^[ \t]{0,4}|[{,"'] ?)(apiVersion|kind|metadata|spec)\b["']?[ \t]*:""", re.MULTILINE
 )
+#: The warning for each sort of file that is not read; the braces stand for the paths.
+_NOT_READ: Final = {
+    "other": "not read, as they are not manifests: {}. A manifest needs apiVersion and kind",
+    "package": "not read, as they are charts or kustomizations: {}. To read one, give its path",
+    "hidden": "not read, as they are hidden or dependencies: {}. To read one, give its path",
+    "unreadable": "not read, as they cannot be opened as files: {}. Check permissions and links",
+}
 #: The warnings that were shown, as the module `warnings` notes them.
 _WARNED: Final[dict[Any, Any]] = {}
 
@@ -62,13 +69,13 @@ class FolderContents:
     def ignored(self) -> tuple[Notice, ...]:
         """A warning for each reason for which files are not read."""
         warnings = []
-        for kind, reason, paths in (
-            ("other", "they are not manifests", self.others),
-            ("package", "charts and kustomizations must be named", self.packages),
-            ("hidden", "hidden files and dependencies must be named", self.hidden),
-            ("unreadable", "they cannot be opened as files", self.unreadable),
+        for kind, paths in (
+            ("other", self.others),
+            ("package", self.packages),
+            ("hidden", self.hidden),
+            ("unreadable", self.unreadable),
         ):
-            text = f"not read, as {reason}: {listed(paths, NAMED_MAX)}"
+            text = _NOT_READ[kind].format(listed(paths, NAMED_MAX))
             if paths and kind == "package":
                 names = " ".join(sorted(path.name for path in paths))
                 warnings.append(Notice("package-not-read", text, names=names))

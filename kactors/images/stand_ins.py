@@ -117,13 +117,16 @@ def read_stand_ins(path: Path) -> list[type[StandIn]]:
     classes = (value for value in values if isinstance(value, type) and issubclass(value, StandIn))
     stand_ins = [stand_in for stand_in in classes if stand_in.image]
     if not stand_ins:
-        raise ImageError(f"{path} has no subclass of kactors.images.StandIn with an image")
+        raise ImageError(
+            f"{path} has no subclass of kactors.images.StandIn with an image: define one, and set "
+            "its attribute image to the name of the image that it replaces"
+        )
     for stand_in in stand_ins:
         if reason := invalid_reference(str(stand_in.image)):
             raise ImageError(f"{stand_in.image!r} in {path} is not the name of an image: {reason}")
         if all(getattr(stand_in, name) is getattr(StandIn, name) for name in _METHODS):
             raise ImageError(
                 f"{stand_in.__name__} in {path} has no method answer(self, call) "
-                "or serve(self, stream) or execute(self, command)"
+                "or serve(self, stream) or execute(self, command): define one of them"
             )
     return stand_ins

@@ -137,7 +137,7 @@ class SchedulerConfig:
                 f"profiles are named {names}: there must be one, and no name twice"
             )
         if self.ties not in {"first", "random"}:
-            raise ConfigurationError(f"ties was {self.ties!r}: say 'first' or 'random'")
+            raise ConfigurationError(f"ties is {self.ties!r}: use 'first' or 'random'")
 
     @classmethod
     def from_object(cls, config: Object) -> "SchedulerConfig":

@@ -43,7 +43,11 @@ _WITHOUT_ARGUMENTS: Final = (
 def configuration_warnings(config: Object) -> Iterator[Notice]:
     """Yield the warnings about a ``KubeSchedulerConfiguration`` that kactors accepts."""
     for fault in tolerated_faults(config):
-        yield _warning(fault.field, f"kube-scheduler would refuse this configuration: {fault}")
+        yield _warning(
+            fault.field,
+            f"kube-scheduler would refuse this configuration: {fault}. Correct that field "
+            "before you use it in a real cluster",
+        )
     for parsed in SchedulerConfig.from_object(config).profiles:
         for point, name in missing_preparations(parsed):
             yield _warning(
@@ -54,7 +58,8 @@ def configuration_warnings(config: Object) -> Iterator[Notice]:
         if config.get("extenders") and "GangScheduling" in names_at("preEnqueue", parsed):
             yield _warning(
                 "extenders",
-                "with extenders, a PodGroup's pods are placed one by one, so it may start in part",
+                "with extenders, a PodGroup's pods are placed one by one, so only some of them may "
+                "start: remove the extenders to schedule them as a gang",
             )
         binders = names_at("bind", parsed)
         for choice in parsed.points.get("bind", PointChoice()).enabled:
@@ -67,10 +72,15 @@ def configuration_warnings(config: Object) -> Iterator[Notice]:
     for profile in config.get("profiles") or ():
         for entry in profile.get("pluginConfig") or ():
             if entry["name"] in _WITHOUT_ARGUMENTS and entry.get("args"):
-                text = f"the arguments of {entry['name']} are ignored: it takes none"
+                text = (
+                    f"the arguments of {entry['name']} are ignored: it takes none, so remove them"
+                )
                 yield _warning(f"{entry['name']}.args", text)
         for point in filter((profile.get("plugins") or {}).get, GROUP_POINTS):
-            text = f"the plugins at {point} are ignored: pod groups are placed by fixed rules"
+            text = (
+                f"the plugins at {point} are ignored, because kactors places pod groups by fixed "
+                "rules: test these plugins on a real cluster"
+            )
             yield _warning(point, text)
     for extender in config.get("extenders") or ():
         if extender.get("enableHTTPS"):

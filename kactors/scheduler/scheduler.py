@@ -412,7 +412,8 @@ class Scheduler(Actor):
             if binding.waits_for:
                 text = (
                     "a Permit plugin has delayed a pod, but nothing can approve it in a "
-                    "simulated cluster, so it is rejected when its time is over"
+                    "simulated cluster, so it is rejected when its time is over. Make the plugin "
+                    "approve or reject pods at once"
                 )
                 self.host.report_limit(Notice("not-simulated", text, feature="permit-wait"))
                 nursery.start_soon(self._tell, attempt.effects, turn, self.core)

@@ -103,7 +103,9 @@ def _decompress(data: bytes, name: str) -> bytes:
             try:
                 return unpack(data)
             except (EOFError, OSError, ValueError, lzma.LZMAError, zlib.error) as problem:
-                raise BadDump(f"{name}: the compressed file is damaged or cut off") from problem
+                raise BadDump(
+                    f"{name}: the compressed file is damaged or cut off: copy or write it again"
+                ) from problem
     return data
 
 

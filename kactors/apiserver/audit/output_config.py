@@ -137,7 +137,7 @@ def load_target(path: Path) -> AuditEndpoint:
         if isinstance(problem, BadServerConfig):
             raise
         raise BadServerConfig(
-            f"{path} is no kubeconfig whose current-context names a cluster: {problem!r}"
+            f"{path} must be a kubeconfig whose current-context names a cluster: {problem!r}"
         ) from problem
     return AuditEndpoint(server, tls, cluster.get("tls-server-name", ""), headers)
 
@@ -163,7 +163,7 @@ def _bytes_of(holder: dict[str, Any], name: str, folder: Path) -> bytes:
         try:
             return base64.b64decode(data, validate=True)
         except binascii.Error as problem:
-            raise ValueError(f"{name}-data is no base64: {problem}") from problem
+            raise ValueError(f"{name}-data is not valid base64: {problem}") from problem
     return (folder / holder[name]).read_bytes() if holder.get(name) else b""
 
 

@@ -154,9 +154,9 @@ def read_policy(text: bytes, where: str = "the audit policy") -> Policy:
     try:
         documents = [document.value for document in read_documents(text)]
     except MalformedDocument as problem:
-        raise bad(f"no YAML: {problem}") from problem
+        raise bad(f"the policy cannot be parsed: {problem}") from problem
     if len(documents) != 1 or not isinstance(documents[0], dict):
-        raise bad("one object of the kind Policy is needed")
+        raise bad("the file must contain exactly one object, of the kind Policy")
     policy: dict[str, Any] = documents[0]
     if (policy.get("apiVersion"), policy.get("kind")) != _KIND:
         raise bad(f"its apiVersion must be {_KIND[0]}, its kind {_KIND[1]}")
@@ -235,7 +235,7 @@ def _parse_rule(value: Any, rule_path: str, bad: _Bad) -> Rule:
         if "*" in path[:-1]:
             raise bad(f"{url_path} is {path!r}: put the only * at the end")
     if lists["paths"] and (resources or lists["namespaces"]):
-        raise bad(f"{rule_path}: rules are about resources or about nonResourceURLs, not both")
+        raise bad(f"{rule_path}: give a rule either resources or nonResourceURLs, not both")
     return Rule(
         level=LEVELS.index(level),
         resources=resources,

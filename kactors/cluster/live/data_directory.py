@@ -121,7 +121,10 @@ class DataDirectory:
                 "where it is with --data"
             ) from problem
         except (OSError, UnicodeDecodeError, DataDirectoryBroken) as problem:
-            raise DataDirectoryBroken(f"cannot read {self._settings_path}: {problem}") from problem
+            raise DataDirectoryBroken(
+                f"cannot read {self._settings_path}: {problem}; repair the file, or choose another "
+                "directory with --data"
+            ) from problem
 
     def prepare(
         self,

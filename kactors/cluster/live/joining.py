@@ -208,7 +208,7 @@ async def read_line(stream: trio.abc.ReceiveStream) -> bytes:
         more = await stream.receive_some()
         data += more
         if not more or len(data) > _LINE_MAX:
-            raise ValueError("the other side has not said a whole line")
+            raise ValueError("the other machine sent an incomplete or overlong message")
     return bytes(data)
 
 
@@ -235,7 +235,10 @@ async def join(
             answer, (own, peer) = await _ask(host, port, _any_server(), {"authority": True})
             authority = answer["authority"]
             if digest_of(authority.encode()) != digest:
-                raise JoinRefused(f"the cluster at {host} is not the one that the token is for")
+                raise JoinRefused(
+                    f"the cluster at {host} is not the one that the token is for: copy the "
+                    "address and the token from the file 'join' of the cluster"
+                )
             known = ssl.create_default_context(cadata=authority)
             wanted = {"secret": secret, "nodes": nodes, "address": address or own}
             joined, _ = await _ask(host, port, known, wanted)
@@ -244,7 +247,10 @@ async def join(
             requests = {name: _certificate_request(name, key) for name, key in keys.items()}
             signed, _ = await _ask(host, port, known, {"secret": secret, "requests": requests})
     except (OSError, trio.TooSlowError, trio.BrokenResourceError, ValueError) as problem:
-        raise JoinRefused(f"cannot connect to the cluster at {host}:{port}: {problem}") from problem
+        raise JoinRefused(
+            f"cannot connect to the cluster at {host}:{port}: {problem}; check that it runs with "
+            "--address, and that no firewall blocks this port"
+        ) from problem
     data.pki.mkdir(parents=True, exist_ok=True)
     replace_file(data.pki / CA_CERTIFICATE, authority, mode=0o644)
     for name, key in keys.items():

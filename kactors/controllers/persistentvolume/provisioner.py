@@ -140,7 +140,10 @@ def _place_label(storage_class: Object) -> str:
 def _differences(claim: Object, storage_class: Object) -> Iterator[Notice]:
     """Yield a warning for each way in which a claim's volume differs from a real one."""
     if claim["spec"].get("dataSourceRef") or claim["spec"].get("dataSource"):
-        text = f"the PVC {key_of(claim)} got an empty volume, because its dataSource is ignored"
+        text = (
+            f"the PVC {key_of(claim)} got an empty volume, because its dataSource is ignored. If "
+            "its pods need the data, write it with an init container"
+        )
         yield Notice("ignored-input", text, input="dataSource", of=key_of(claim))
     if storage_class["provisioner"] in _LOCAL and _place_label(storage_class) != _HOSTNAME:
         yield Notice(

@@ -90,7 +90,7 @@ class MemberConfig:
     def __attrs_post_init__(self) -> None:
         names = [name for name, _ in self.initial]
         if len(dict.fromkeys(names)) != len(names):
-            raise BadMemberConfig(f"the initial members {names} have not each a name of their own")
+            raise BadMemberConfig(f"the initial members {names} repeat a name: give each its own")
         if self.name not in names:
             raise BadMemberConfig(
                 f"member {self.name!r} is not among the initial members {names}: add it, with its "

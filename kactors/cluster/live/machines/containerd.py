@@ -154,7 +154,8 @@ def runtime_process(path: str) -> int:
             asking.connect(path)
         except OSError as problem:
             raise LiveClusterError(
-                f"no container runtime answers at {path}: {problem.strerror}"
+                f"no container runtime answers at {path}: {problem.strerror}; start the runtime, "
+                "or give the path of its socket with --cri-socket"
             ) from problem
         pid = platforms.peer_credentials(asking)[0]
     if not pid:

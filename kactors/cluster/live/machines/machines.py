@@ -290,7 +290,9 @@ class Machines:
         if reply.strip() != b"ready":
             process.kill()
             lines = log.read_text(errors="replace").splitlines() or ["it printed nothing"]
-            raise LiveClusterError(f"the machine of {host} cannot be created: {lines[-1]}")
+            raise LiveClusterError(
+                f"the machine of {host} cannot be created: {lines[-1]}; see {log}"
+            )
         pid = process.pid
         if "--fork" in wrapper:  # `unshare` stays outside, and its child is in the namespaces.
             children = Path(f"/proc/{pid}/task/{pid}/children").read_text(encoding="ascii")

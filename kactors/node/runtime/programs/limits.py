@@ -45,6 +45,14 @@ _POD_FIELDS: Final = {
     "runtimeClassName": "has a RuntimeClass, which is ignored, so a failure under that runtime",
 }
 
+#: The advice for features for which the user can do more than test on a real cluster.
+_REMEDIES: Final = {
+    "file-capabilities": "If it runs that file, add these capabilities to its securityContext.",
+    "file-owners": "Add a range for your user to /etc/subuid and /etc/subgid, and install uidmap.",
+    "fsGroup": "If it writes there, set securityContext.fsGroup in the pod.",
+    "image-volume": "Give an archive of that image with --images.",
+}
+
 #: Features that are not simulated, each with the middle of its warning.
 _Limits = Iterator[tuple[str, str]]
 
@@ -74,7 +82,8 @@ def watch_limits(
         if is_in_memory(volume):
             in_memory[mount["name"]] = None
     for feature, limit in limits:
-        text = f"{subject} {limit} would go unnoticed."
+        remedy = _REMEDIES.get(feature, "Test that on a real cluster.")
+        text = f"{subject} {limit} would go unnoticed. {remedy}"
         program.host.report_limit(Notice("not-simulated", text, feature=feature, of=subject))
     if in_memory and program.options.memory_limit:
         name = f"memory of {program.label}"
@@ -179,7 +188,8 @@ async def _watch_memory(program: ProgramContainer, subject: str, volumes: list[s
                 Notice(
                     "not-simulated",
                     f"{subject} exceeds its memory limit together with its emptyDir volumes in "
-                    "memory, whose files are not counted, so an OOM kill would go unnoticed.",
+                    "memory, whose files are not counted, so an OOM kill would go unnoticed. "
+                    "Raise the limit, or keep these volumes on disk.",
                     feature="emptyDir-memory",
                     of=subject,
                 )
