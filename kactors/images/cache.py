@@ -176,7 +176,7 @@ def _write_contents(root: Path, capabilities: Mapping[str, int]) -> None:
                 sum(os.lstat(f"{folder}/{name}").st_blocks for name in (".", *names)) * _BLOCK_BYTES
             )
     contents = json.dumps({"folders": folders, "capabilities": capabilities})
-    # The size has a line of its folder, so that adding up all images reads little.
+    # The size has a line of its own, so that adding up all images reads little.
     root.with_suffix(".contents").write_text(f"{size}\n{contents}\n", "ascii")
 
 

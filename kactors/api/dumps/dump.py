@@ -58,8 +58,9 @@ class Dump:
     left_out: Counter[str] = attrs.field(factory=Counter)
     notes: list[str] = attrs.field(factory=list)
     #: The index of each object in its list of `objects`, by kind, namespace and name.
-    _positions: dict[tuple[str, str, str], int] = attrs.field(factory=dict, repr=False, eq=False)
-    _duplicate_count: int = attrs.field(default=0, repr=False, eq=False)
+    _places: dict[tuple[str, str, str], int] = attrs.field(factory=dict, repr=False, eq=False)
+    #: The number of objects that have replaced an earlier one.
+    _repeated: int = attrs.field(default=0, repr=False, eq=False)
 
     def of(self, kind: str) -> list[Object]:
         """Return the objects of one kind."""
@@ -137,11 +138,11 @@ class Dump:
         obj = modernised(obj)  # converts an object of an old API version
         objects = self.objects.setdefault(kind, [])
         key = (kind, obj["metadata"].get("namespace") or "", name)
-        if key in self._positions:
-            objects[self._positions[key]] = obj
-            self._duplicate_count += 1
+        if key in self._places:
+            objects[self._places[key]] = obj
+            self._repeated += 1
         else:
-            self._positions[key] = len(objects)
+            self._places[key] = len(objects)
             objects.append(obj)
 
     def summary(self) -> Iterator[str]:
@@ -152,12 +153,8 @@ class Dump:
         if others:
             named = ", ".join(f"{count:,} {kind}" for kind, count in sorted(others.items()))
             yield f"not used, since scheduling does not depend on them: {named}"
-        if self._duplicate_count:
-            subject = (
-                "1 object is"
-                if self._duplicate_count == 1
-                else f"{self._duplicate_count:,} objects are"
-            )
+        if self._repeated:
+            subject = "1 object is" if self._repeated == 1 else f"{self._repeated:,} objects are"
             yield f"{subject} in the input more than once: the last one counts"
         yield from self.notes
 

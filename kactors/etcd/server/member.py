@@ -109,7 +109,7 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
     async def _run(self) -> None:
         """Open the storage, and run the member's tasks."""
         storage = await open_storage(self, self.config, self._log, self._note_empty_disk)
-        parts = self._build_parts(storage)
+        parts = self._put_together(storage)
         self._parts = parts
         self._members_changed()
         self._notify_applied()
@@ -130,7 +130,7 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
             if self.config.corruption_seconds:
                 nursery.start_soon(self._check_for_corruption, name="corruption")
 
-    def _build_parts(self, storage: MemberStorage) -> Parts:
+    def _put_together(self, storage: MemberStorage) -> Parts:
         """Build the member's components on the opened storage."""
         config, head = self.config, storage.head
         store = storage.store

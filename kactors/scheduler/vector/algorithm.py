@@ -163,7 +163,7 @@ class VectorAlgorithm:
             self.counted["scalar"] += 1
             return None
         shortcut = None  # created only when it is needed
-        nominated_row = None
+        nominated_row: int | None = None
         # `highest` has an entry for each node to which some pod is nominated.
         if self._rejections or pod.nominated_node_name or framework.handle.nominator.highest:
             shortcut = RowShortcut(self.engine, framework, profile, snapshot, demands)
