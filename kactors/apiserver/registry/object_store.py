@@ -18,7 +18,7 @@ unrelated to PVCs. There are two sorts:
 * An object that counts against ResourceQuotas rewrites their usage.
 
 A write without claims can also be *planned*: `ObjectStore.plan` and `ObjectStore.plan_update` do
-everything except the swap, so that the caller can store many objects in one transaction.
+everything except the swap, so that the caller can send many writes to etcd in one message.
 
 A custom resource (one whose ``resource.structure`` is set) may be stored in another version than
 the one requested, and converting it may need a webhook.
