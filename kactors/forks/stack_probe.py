@@ -23,7 +23,8 @@ _LOOKS: Final = 25
 #: The time for all looks of a probe, for the beginning of an answer, and for each further part.
 _ALL_S, _ANSWER_S, _PART_S = 2.0, 0.5, 0.01
 _FRAME: Final = re.compile(r'File "(.*)", line (\d+) in ')
-_OURS: Final = f"{Path(platforms.__file__).parent}/"
+#: The folder of the package kactors.
+_OURS: Final = f"{Path(__file__).parents[1]}/"
 _NOT_USERS: Final = ("<", f"{Path(os.__file__).parent}/", _OURS)
 
 
