@@ -1,7 +1,7 @@
 """The built-in predicates about workloads, pods, nodes and the control plane.
 
-They read the objects that the cluster has stored. `kactors.scenario.assertions.predicates`
-describes their interface.
+Most read the objects that the cluster has stored; some look at the containers that really run.
+`kactors.scenario.assertions.predicates` describes their interface.
 """
 
 from typing import ClassVar, Final

@@ -15,9 +15,7 @@ from typing import ClassVar
 
 import attrs
 
-from kactors.api.meta import (
-    name_of,
-)
+from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.faults.checks import as_call
 from kactors.interpreter import classes

@@ -281,10 +281,8 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
     for load in environment.scenario.load:
         samples = (sample.load.get(load.name) for sample in environment.timeline.samples)
         if (log := environment.load.get(load.name)) and not any(s and s.done for s in samples):
-            problem, label = (
-                log.problem or "none has ended; give a longer chaos_s",
-                f"app={load.pods_of}",
-            )
+            problem = log.problem or "none has ended; give a longer chaos_s"
+            label = f"app={load.pods_of}"
             if load.pods_of and label not in (labels := environment.known.pod_labels):
                 problem = f"no pod had the label `{label}`{did_you_mean(label, labels)}"
             text = f"no request of the load `{load.name}` was served: {problem}"

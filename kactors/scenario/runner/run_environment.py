@@ -60,12 +60,7 @@ from kactors.scenario.script.steps import Apply
 from kactors.scenario.why.connections import FailedConnections
 from kactors.scenario.why.explanation import Explanation
 from kactors.scenario.why.fault_periods import FaultPeriod
-from kactors.scenario.why.pods import (
-    PodFate,
-    concerns,
-    explain,
-    explanation_of,
-)
+from kactors.scenario.why.pods import PodFate, concerns, explain, explanation_of
 from kactors.scenario.why.records import Records
 from kactors.scenario.zones import can_grow
 from kactors.search.signatures import refined

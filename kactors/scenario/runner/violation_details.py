@@ -17,12 +17,7 @@ from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.why.explanation import Cause, Explanation
 from kactors.scenario.why.lives import lives_of
 from kactors.scenario.why.nodes import OVERLOAD_REMEDIES, overloads
-from kactors.scenario.why.pods import (
-    PodFate,
-    explain,
-    explain_pods,
-    pods_named,
-)
+from kactors.scenario.why.pods import PodFate, explain, explain_pods, pods_named
 from kactors.scenario.why.records import Records
 from kactors.scenario.why.refusals import refusal_text
 from kactors.scenario.why.unready import problem_of

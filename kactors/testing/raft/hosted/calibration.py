@@ -40,6 +40,7 @@ from kactors.testing.raft.hosted.state import (
 from kactors.testing.raft.hosted.world import HostedWorld, reason_of
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Effect, Kind
+from kactors.testing.raft.simulation.process import Process
 from kactors.testing.raft.simulation.world import Broken, violation_by
 
 if TYPE_CHECKING:
@@ -435,13 +436,11 @@ def failover_ms(implementation: "HostedRaft", found: Survey) -> int | None:
         while (leader := world.leader()) is not None:
             others = [process for process in world.running if process is not leader]
             links = [(leader.member, other.member) for other in others]
-            began_ns, views = world.now_ns, [process.view for process in others]
+            began_ns, before = world.now_ns, _roles_and_terms(others)
             world.network.cut(
                 cut := Effect(Kind.ISOLATE), [*links, *(link[::-1] for link in links)]
             )
-            while [_role_and_term(process.view) for process in others] == list(
-                map(_role_and_term, views)
-            ):
+            while _roles_and_terms(others) == before:
                 if world.now_ns - began_ns > patience_ns or world.is_exhausted:
                     return _timeout_ms(waits)
                 world.run_for(max(_MS, (world.now_ns - began_ns) // 20))
@@ -457,5 +456,6 @@ def _timeout_ms(waits: list[int]) -> int | None:
     return max(10, round(median(waits) / _FIRST_OF_TWO / _MS)) if waits else None
 
 
-def _role_and_term(view: Any) -> Any:
-    return None if view is None else (view.role, view.term)
+def _roles_and_terms(processes: Sequence[Process]) -> list[tuple[Role, int] | None]:
+    views = [process.view for process in processes]
+    return [None if view is None else (view.role, view.term) for view in views]

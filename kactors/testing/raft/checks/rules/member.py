@@ -159,13 +159,14 @@ class MemberRules:
         history.extend(self._log, min(view.commit_index, view.last_index))
         expected = history.at(view.commit_index)
         # A view shows only these groups. It need not have sorted them, as `members_of` does.
-        shown = expected.voters, expected.outgoing, expected.learners
-        if (view.voters, view.outgoing, view.learners) != shown and members_of(view)[
-            : len(shown)
-        ] != shown:
+        groups = expected.voters, expected.outgoing, expected.learners
+        if view[CONFIGURATION] == groups:
+            return
+        found = members_of(view)
+        if (found.voters, found.outgoing, found.learners) != groups:
             self._report(
                 Rule.CONFIGURATION,
-                f"has {describe_members(members_of(view))} at commit index {view.commit_index}, "
+                f"has {describe_members(found)} at commit index {view.commit_index}, "
                 f"but the log up to there gives {describe_members(expected)}",
             )
 
