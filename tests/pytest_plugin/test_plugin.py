@@ -356,7 +356,7 @@ def test_a_test_that_tested_nothing_is_inconclusive_and_an_untested_part_is_a_wa
         [
             (
                 "INCONCLUSIVE: the program under test never did anything: check its command, and "
-                "read its output with --logs"
+                "read the output that `kactors run --logs DIR` saves"
             ),
             "*did you mean `web`? *",
         ]

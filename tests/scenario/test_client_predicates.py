@@ -195,7 +195,7 @@ def test_answers_before_the_span_of_a_goal_do_not_count(view: View) -> None:
 
 @pytest.mark.parametrize("predicate", [ApiAnswers(), NoWriteAcknowledged()])
 def test_without_clients_the_scenario_is_to_blame(view: View, predicate: Predicate) -> None:
-    assert predicate.missing(view).startswith("there are no clients of the API: add")
+    assert predicate.missing(view).startswith("there are no clients of the API; add")
     view.api_clients = 3
     assert "there are no clients" not in predicate.missing(view)
 

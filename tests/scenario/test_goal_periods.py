@@ -93,16 +93,19 @@ def warnings_of(checker, now_s, **options):
     return [str(text) for _, text in checker.untested(Moment(now_s), **options)]
 
 
+UNMATCHED = "no such thing; check the names and the namespace in the goal"
+
+
 @pytest.mark.parametrize(
     ("goal", "is_judged", "warnings"),
     [
         (Always("g", Born(2), until=2), True, []),
-        (Always("g", Born(3), until=2), False, ["the goal 'g' watched nothing: no such thing"]),
-        (Always("g", Born(9)), False, ["the goal 'g' watched nothing: no such thing"]),
+        (Always("g", Born(3), until=2), False, [f"the goal 'g' watched nothing: {UNMATCHED}"]),
+        (Always("g", Born(9)), False, [f"the goal 'g' watched nothing: {UNMATCHED}"]),
         (
             Always("g", AllOf([Born(0), Born(9)])),
             True,
-            ["the goal 'g' names what never existed: no such thing"],
+            [f"the goal 'g' names what never existed: {UNMATCHED}"],
         ),
         (Always("g", Unclear(9), after=4), False, ["the goal 'g' was not judged: too early"]),
         (Eventually("g", Later(9)), False, ["the goal 'g' was not judged: it is only 4"]),

@@ -257,7 +257,7 @@ def test_a_goal_that_watched_nothing_is_not_judged(misspelt):
             {"programs": [lambda: None]},
             (
                 "the program under test never did anything: "
-                "check its command, and read its output with --logs"
+                "check its command, and read the output that `kactors run --logs DIR` saves"
             ),
         ),
     ],

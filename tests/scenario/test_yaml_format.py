@@ -288,3 +288,8 @@ def test_the_schema_in_the_repository_is_current():
     assert stored.read_text() == json_schema(), (
         "run: kactors list schema > docs/scenario.schema.json"
     )
+
+
+def test_a_scenario_with_python_code_is_told_to_stay_in_python():
+    with pytest.raises(NoYamlForm, match=r": keep the scenario 'own' in Python, or remove that"):
+        scenarios_to_yaml(Scenario(name="own", programs=[lambda: None]))

@@ -381,7 +381,7 @@ def _read_plan(
     return fault_file.plan, [
         Notice(
             "ignored-input",
-            f"a part of --fault-plan was left out: {note}",
+            f"left out: {note}; remove it from the file of --fault-plan, or accept this warning",
             input=note,
             of="fault-plan",
         )

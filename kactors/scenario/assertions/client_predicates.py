@@ -199,7 +199,7 @@ class ApiClientPredicate(Predicate):
         """Say so if the scenario has no clients of the API."""
         if view.api_clients or view.operations:
             return ""
-        return "there are no clients of the API: add api_clients=ApiClients(3) to the scenario"
+        return "there are no clients of the API; add api_clients=ApiClients(3) to the scenario"
 
     def explanation(self, view: View, records: Records) -> Explanation:
         """Explain the troubles of the masters in the time window."""

@@ -85,7 +85,9 @@ def read_chaos_manifests(text: str, hosts: Sequence[str], until_s: float) -> Cha
         reader.read(document)
     if not reader.faults:
         why = "; ".join(reader.ignored) or "no manifest runs an experiment"
-        raise InvalidManifest(f"nothing would be affected: {why}")
+        raise InvalidManifest(
+            f"nothing would be affected: {why}. Change the experiments, or give other ones"
+        )
     return ChaosPlan(FaultPlan(tuple(reader.faults)), tuple(reader.ignored))
 
 

@@ -22,7 +22,7 @@ from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.early_goals import early_goals
 from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.ignored_input import ignored_input
-from kactors.scenario.runner.known_objects import WORKLOADS, KnownObjects, did_you_mean
+from kactors.scenario.runner.known_objects import WORKLOADS, KnownObjects, did_you_mean, with_remedy
 from kactors.scenario.runner.lenient_faults import lenient_faults
 from kactors.scenario.runner.lenient_volumes import lenient_volumes
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -101,7 +101,7 @@ def _evidence(
     if programs:
         lack = (
             "the program under test never did anything: "
-            "check its command, and read its output with --logs"
+            "check its command, and read the output that `kactors run --logs DIR` saves"
         )
         yield Evidence("program-worked", lack, len(silent) < len(programs))
     images = environment.images
@@ -220,7 +220,7 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
         record = environment.admin.performed.get(repr(step))
         key, subject = f"step {step.summary} {step.at_s}", f"the step {step.summary}"
         if unmatched := step.unmatched(view):
-            text = f"{subject} matched nothing: {unmatched}"
+            text = f"{subject} matched nothing: {with_remedy(unmatched, 'step')}"
             yield key, Notice("step-unmatched", text, step=step.summary)
         elif warning := environment.admin.ignored_fields.get(repr(step)):
             text = (
@@ -235,7 +235,7 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
             )
             yield key, Notice("step-unfinished", text, step=step.summary)
         elif record.may_fail and step.is_not_found(record.problem):
-            text = f"{subject} matched nothing: {record.problem}"
+            text = f"{subject} matched nothing: {with_remedy(record.problem, 'step')}"
             yield key, Notice("step-unmatched", text, step=step.summary)
         elif not (record.done or record.may_fail) and scenario.budget == "beyond":
             # With any other budget, this is a violation.
@@ -250,7 +250,7 @@ def _untested_programs(environment: RunEnvironment, silent: Sequence[str]) -> Un
     for host in silent:
         text = (
             f"the program `{host}` never made or received a connection: "
-            "check its command, and read its output with --logs"
+            "check its command, and read the output that `kactors run --logs DIR` saves"
         )
         yield host, Notice("program-idle", text, program=host)
     for program in environment.scenario.programs:

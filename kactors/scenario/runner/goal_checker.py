@@ -30,6 +30,7 @@ from kactors.scenario.assertions.predicates import (
     leaves_of,
 )
 from kactors.scenario.errors import GoalRaised
+from kactors.scenario.runner.known_objects import with_remedy
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.timeline import GoalOutcome
 from kactors.scenario.runner.view import View
@@ -254,10 +255,10 @@ class GoalChecker:
             unmatched = standing.unmatched or ()
             if is_open:  # `play` asks again while the run goes on
                 standing.unmatched = None
-            for number, text in enumerate(unmatched):
+            for number, description in enumerate(unmatched):
                 problem = "watched nothing" if standing.vacuous else "names what never existed"
-                warning = Notice("goal-unmatched", f"{subject} {problem}: {text}", goal=goal.name)
-                yield f"{key} {number}", warning
+                text = f"{subject} {problem}: {with_remedy(description, 'goal')}"
+                yield f"{key} {number}", Notice("goal-unmatched", text, goal=goal.name)
             until_s = getattr(goal, "until", None) or 0
             if not unmatched and (text := self._why_not_judged(standing)):
                 text = f"{subject} was not judged: {text}"

@@ -23,6 +23,22 @@ def did_you_mean(name: str, known: Iterable[str]) -> str:
     return f"; did you mean `{close[0]}`?" if close else ""
 
 
+def with_remedy(unmatched: str, part: str) -> str:
+    """Add general advice to the description of something that never existed, if it has none.
+
+    Args:
+        unmatched: the description. Advice of its own, as from `did_you_mean`, follows a semicolon.
+        part: the part of the scenario that has named it: "goal" or "step".
+
+    Example:
+        >>> with_remedy("no Job `backup`", "goal")
+        'no Job `backup`; check the names and the namespace in the goal'
+    """
+    if "; " in unmatched:
+        return unmatched
+    return f"{unmatched}; check the names and the namespace in the {part}"
+
+
 class KnownObjects:
     """Remembers the name of every object so far, including those that were deleted since.
 

@@ -26,6 +26,7 @@ from kactors.scenario.yaml_format.values import (
     Count,
     Flag,
     Form,
+    NoYamlForm,
     Place,
     Schema,
     Text,
@@ -270,8 +271,16 @@ def scenarios_to_yaml(
     """
     listed = [scenarios] if isinstance(scenarios, Scenario) else scenarios
     texts = descriptions or {}
-    documents = (ScenarioDocument(scenario, texts.get(scenario.name, "")) for scenario in listed)
-    return "---\n".join(document_text(document, references) for document in documents)
+    documents = []
+    for scenario in listed:
+        document = ScenarioDocument(scenario, texts.get(scenario.name, ""))
+        try:
+            documents.append(document_text(document, references))
+        except NoYamlForm as problem:
+            raise NoYamlForm(
+                f"{problem}: keep the scenario {scenario.name!r} in Python, or remove that part"
+            ) from None
+    return "---\n".join(documents)
 
 
 def document_text(document: ScenarioDocument, references: Sequence[ManifestReference] = ()) -> str:

@@ -172,6 +172,7 @@ def untested_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) 
     name = implementation.name
     text = (
         f"{name} does not work as a cluster of one member, so only larger clusters are tested: "
-        "let a member without peers elect itself, or leave this size out with --members"
+        "let a member without peers elect itself, or ask only for larger sizes (on the command "
+        "line, with --members)"
     )
     return [Notice("single-member-not-tested", text)]

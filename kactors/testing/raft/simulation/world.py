@@ -292,7 +292,7 @@ class World:
                 text = (
                     f"failures that match {rule.value!r} were ignored as known; a later failure of "
                     "the same run may be a consequence. "
-                    "Remove it from --known once it is fixed"
+                    "Remove it from --known or `known` once it is fixed"
                 )
                 self.warn(Notice("ignored-as-known", text, known=rule.value))
         if rules and violation != self._last_ignored:
