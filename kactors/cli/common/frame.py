@@ -61,7 +61,8 @@ class _Context(click.Context):
     def invoke(self, callback: Any, /, *args: Any, **kwargs: Any) -> Any:
         """Call a command, whose parameters have been parsed."""
         # A command may call another function through its context, and is in the frame already.
-        if callback is not self.command.callback:
+        is_command = callback is self.command.callback
+        if not is_command:
             return super().invoke(callback, *args, **kwargs)
         refuse_replaced_inputs(self)
         warn_of_mixed_results(self)  # as in ``--json - --junit -``

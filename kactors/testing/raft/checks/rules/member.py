@@ -160,7 +160,7 @@ class MemberRules:
         expected = history.at(view.commit_index)
         # A view shows only these groups. It need not have sorted them, as `members_of` does.
         groups = expected.voters, expected.outgoing, expected.learners
-        if view[CONFIGURATION] == groups:
+        if (view.voters, view.outgoing, view.learners) == groups:
             return
         found = members_of(view)
         if (found.voters, found.outgoing, found.learners) != groups:
