@@ -1,12 +1,23 @@
-"""The base of controllers: an actor with informers, a queue of keys and a few workers.
+"""The base class of Kubernetes controllers: informers, a work queue of keys and a few workers.
 
-A controller is written as one function, which gets the key of an object and makes the cluster match
-the object's spec. It reads caches and writes through a client, and never sees events. So missed,
-repeated or late events cannot change its decisions, but its writes must be correct even if they are
-repeated or late.
+A controller is written as one function, `Controller.reconcile`. It gets the *key* of an object
+(``namespace/name``, or ``name`` without a namespace) and makes the cluster match the object's spec.
+It reads caches and writes through a client, and never sees events. So missed, repeated or late
+events cannot change its decisions, but its writes must be correct even if they are repeated or
+late.
 
-Source: controller-runtime ``pkg/internal/controller/controller.go``; kubernetes
-``pkg/controller/replicaset/replica_set.go`` for the shape that is older.
+The parts work together as in client-go. `Controller.setup` declares the resources to watch. Their
+informers put the keys of changed objects into the queue. Once the caches have synced, and the
+controller has won its leader election if it has one, the workers take keys from the queue and
+reconcile them. A key that fails is queued again with a backoff.
+
+A controller is an *actor*, kactors' unit of concurrency. It has a name on a *host* (a real or
+simulated machine), and its supervisor restarts it if it crashes. The base class calls ``on_start``
+at each start, and cancels the tasks from ``start_soon`` when the actor stops. A method marked with
+``@serves`` answers the requests of other actors that have the type of its argument.
+
+Sources: controller-runtime ``pkg/internal/controller/controller.go``; for the older style with
+explicit event handlers, kubernetes ``pkg/controller/replicaset/replica_set.go``.
 """
 
 from collections.abc import Callable, Iterable
@@ -42,10 +53,13 @@ from kactors.runtime import cancelled_class, open_nursery
 from kactors.wire import message
 
 STALE_SECONDS: Final = 1.0
-"""The shortest pause after `StaleCache`; nearly always the awaited event ends it."""
+"""The shortest delay before a key is retried after `StaleCache`.
+
+This is only a fallback: usually the watch event that updates the cache queues the key sooner.
+"""
 
 KeysOf = Callable[[Object], Iterable[str]]
-"""Returns the keys that have to be looked at when an object has changed."""
+"""Returns the keys to reconcile when an object has changed."""
 
 
 @classes.frozen(kw_only=True)
@@ -57,8 +71,9 @@ class ControllerContext:
         election: the settings of the leader election; None if the controller is always active.
         informers: informers that are shared with other controllers in the same process; by default
             the controller has its own.
-        guard: checked before each write, if an enclosing manager runs the leader election.
-        minor: the second number of the cluster's release.
+        guard: a function that is called before each write and can forbid it. A controller manager
+            that runs one leader election for all its controllers passes it.
+        minor: the minor version of the cluster's Kubernetes release, such as 33 for 1.33.
     """
 
     config: ClientConfig
@@ -76,6 +91,10 @@ class ControllerReport:
         state: ``waiting for caches``, ``waiting to lead`` or ``working``.
         unsynced: the resources without an initial list, each with the latest error.
         leader: the identity of the leader, if there is an election.
+        queued: the number of keys that wait for a worker.
+        delayed: the number of keys that will be queued after a delay.
+        processing: the number of keys that are being reconciled.
+        retries: the number of times that a key was queued again with a backoff.
         failing: the keys whose latest attempt has failed, each with the error.
     """
 
@@ -95,7 +114,7 @@ class InspectController(Request[ControllerReport]):
 
 
 class Controller(Actor):
-    """Base of all controllers; see the guide.
+    """The base class of all controllers.
 
     Subclasses override `setup` and `reconcile`.
 
@@ -125,12 +144,16 @@ class Controller(Actor):
     def __init__(self, context: ControllerContext) -> None:
         self._context = context
         self._state = "waiting for caches"
+        #: The informers whose caches must have synced before the workers start.
         self._observed: list[SharedInformer] = []
+        #: Those among them from `reconciles`, in which `owns` looks for owners.
         self._reconciled: list[SharedInformer] = []
+        #: The event handlers to remove from the informers when the controller stops.
         self._registrations: list[Registration] = []
+        #: The error of each key whose latest attempt has failed, for `inspect`.
         self._failing: dict[str, str] = {}
 
-    # -- to be overridden --------------------------------------------------------------------
+    # -- Methods to override -----------------------------------------------------------------
 
     def setup(self) -> None:
         """Declare the resources to watch: call `reconciles`, `owns` and `observes`."""
@@ -139,22 +162,26 @@ class Controller(Actor):
         """Bring the actual state nearer to the desired state of the object with this key.
 
         Returns:
-            In how many seconds to look again, even if nothing changes; ``None`` if that is enough.
+            The seconds after which to reconcile the key again, even if nothing changes; or ``None``
+            to wait for the next change.
 
         Raises:
             TerminalError: retries are useless.
             ApiError, ClientError: retry later. Any other error is a bug, and ends the controller.
         """
-        raise AssertionError(f"{type(self).__name__} does not say what is to be done for {key!r}")
+        raise AssertionError(f"{type(self).__name__} cannot reconcile {key!r}: override reconcile")
 
     def on_leading(self) -> None:
-        """Discard the state of an earlier term as leader, such as expectations."""
+        """Discard the state of an earlier term as leader, such as expectations.
+
+        This is called each time before the workers start.
+        """
 
     def rate_limiter(self) -> RateLimiter[str]:
         """Return the rate limiter for keys that have failed."""
         return default_controller_rate_limiter()
 
-    # -- what is looked at -------------------------------------------------------------------
+    # -- Declaring the resources to watch, in `setup` ----------------------------------------
 
     def reconciles(
         self, resource: GroupVersionResource | str, namespace: str = ""
@@ -172,10 +199,10 @@ class Controller(Actor):
         *,
         batch_seconds: float = 0.0,
     ) -> SharedInformer:
-        """Reconcile the controller of an object whenever the object changes; return the informer.
+        """Reconcile an object's controlling owner when the object changes; return the informer.
 
         Args:
-            resource: the resource of what is owned.
+            resource: the resource of the owned objects.
             owner_kind: the kind of the owner; objects with other owners are ignored.
             namespace: empty for all.
             batch_seconds: see `observes`.
@@ -185,7 +212,8 @@ class Controller(Actor):
             owner = owner_of_controller(obj)
             if owner is None or owner["kind"] != owner_kind:
                 return ()
-            # A reference does not say whether its object has a namespace, but the caches do.
+            # An ownerReference does not say whether the owner is cluster-scoped. It is if a cache
+            # has it under its bare name. Otherwise it is in the namespace of the owned object.
             for informer in self._reconciled:
                 cached_owner = informer.indexer.get(owner["name"])
                 if cached_owner is not None and uid_of(cached_owner) == owner.get("uid"):
@@ -248,12 +276,13 @@ class Controller(Actor):
         registration = informer.add_handler(handler, resync_period=resync_period)
         self._registrations.append(registration)
 
-    # -- the works ---------------------------------------------------------------------------
+    # -- Running the workers -----------------------------------------------------------------
 
     async def on_start(self) -> None:
         """Start the informers and the workers, without waiting for them."""
         context = self._context
         shared = context.informers
+        # Sharing with the informers' client keeps direct reads from being older than the caches.
         beside = None if shared is None else shared.client
         client = Client.connect(self, context.config, beside=beside)
         self.informers = shared or SharedInformerFactory(client, self.start_soon)
@@ -261,6 +290,8 @@ class Controller(Actor):
         self.queue = WorkQueue(self.rate_limiter(), name=self.name)
         self.client = client if context.guard is None else client.guarded(context.guard)
         if context.election is not None:
+            # The numbers count the starts of the host and of the actor, so a restarted controller
+            # does not mistake the Lease of its predecessor for its own.
             identity = f"{self.host.name}_{self.name}_{self.host.incarnation}.{self.life.number}"
             self.elector = LeaderElector(client, context.election, identity)
             self.client = self.elector.client
@@ -272,6 +303,7 @@ class Controller(Actor):
         """Wait for the caches, then run the workers, while leading if there is an elector."""
         try:
             while True:
+                # The loop repeats when the elector returns, which means that the Lease was lost.
                 for informer in self._observed:
                     await informer.wait_for_sync()
                 if self.elector is None:
@@ -281,7 +313,7 @@ class Controller(Actor):
                     await self.elector.run(self._work)
         finally:
             for registration in self._registrations:
-                registration.remove()  # the informers may be others' and live on
+                registration.remove()  # shared informers outlive this controller
 
     async def _work(self) -> None:
         """Run the workers."""
@@ -293,16 +325,19 @@ class Controller(Actor):
 
     async def _worker(self) -> None:
         """Reconcile keys from the queue, one at a time."""
-        # A controller belongs to the process of its manager, whose child it is.
+        # A simulated host accounts for CPU time by process. The name of a controller in a manager
+        # is MANAGER/CONTROLLER, and its work is charged to the manager's process.
         process = self.host.hardware.process(self.name.partition("/")[0])
         while True:
             key = await self.queue.get()
             try:
+                # Charge the CPU time of one reconciliation, and wait only if it causes a noticeable
+                # delay.
                 if not process.try_work(costs.RECONCILE, "controllers"):
                     await process.work(costs.RECONCILE, "controllers")
                 await self._reconcile(key)
             except cancelled_class():
-                self.queue.add(key)  # the next worker reads what was done
+                self.queue.add(key)  # it may be half done, so the next term must repeat it
                 raise
             finally:
                 self.queue.done(key)
@@ -316,8 +351,8 @@ class Controller(Actor):
             self._failing[key] = str(problem)
             queue.forget(key)
         except StaleCache:
-            # The event of that write has the key looked at again. In releases that have this check,
-            # it counts as a failure, and so doubles the next pause.
+            # The cache does not show the controller's own last write yet. Kubernetes releases with
+            # this feature gate count that as a failure, which doubles the next backoff.
             if enabled("StaleControllerConsistency", self._context.minor):
                 queue.add_rate_limited(key, at_least=STALE_SECONDS)
             else:
@@ -338,15 +373,15 @@ class Controller(Actor):
     def inspect(self, request: InspectController) -> ControllerReport:
         """Return the controller's state."""
         del request
-        seen = self.queue.statistics
+        statistics = self.queue.statistics
         return ControllerReport(
             state=self._state,
             unsynced=self.informers.unsynced(),
             leader="" if self.elector is None else self.elector.leader,
-            queued=seen.depth,
-            delayed=seen.delayed,
-            processing=seen.processing,
-            retries=seen.retries,
+            queued=statistics.depth,
+            delayed=statistics.delayed,
+            processing=statistics.processing,
+            retries=statistics.retries,
             failing=dict(self._failing),
         )
 
@@ -360,7 +395,7 @@ class _Enqueue:
     batch_seconds: float
 
     def on_add(self, obj: Object, *, is_in_initial_list: bool) -> None:
-        """Add the object's key to the queue."""
+        """Add the keys for the new object."""
         del is_in_initial_list
         for key in self.keys(obj):
             self.queue.add_after(key, self.batch_seconds)

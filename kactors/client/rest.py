@@ -1,9 +1,17 @@
-"""The client of the Kubernetes API: resources and what can be done with their objects.
+"""The client of the Kubernetes API, which corresponds to a clientset of client-go.
 
-Reads never return an older state than earlier ones. The client remembers the highest revision of
-each resource that it has seen, in responses and in watches. A read that allows an old state
-(``revision=0`` or more) requests at least that revision, whichever replica serves it. A read
-without a revision returns the most recent state.
+`Client` is the entry point. ``client.resource("pods")`` returns a `ResourceClient`, which has the
+verbs (get, list, create and so on). All of these send their requests through one `Session`, which
+chooses one of the apiservers (the *replicas*) and retries. Requests are messages between kactors'
+actors, so the same code works in a simulation and on a real network.
+
+Reads never return an older state than earlier ones. A *revision* is a ``resourceVersion`` as an
+integer. The client remembers the highest revision of each resource that it has seen, in responses
+and in watches. A read that allows an old state (``revision=0`` or more) requests at least that
+revision, whichever replica serves it. A read without a revision returns the most recent state.
+
+A *guard* is a function that is called before each write, and can forbid it. Leader election uses
+one to stop the writes of a controller that has lost its Lease.
 """
 
 from collections.abc import Awaitable, Callable
@@ -38,6 +46,8 @@ class Client:
     session: Session
     revisions: Revisions
     guard: Guard | None = None
+    # The clients that `resource` has returned. They contain the session and the guard, so a copy of
+    # this client starts with none.
     _resources: dict[GroupVersionResource, ResourceClient] = attrs.field(factory=dict, init=False)
 
     @classmethod
@@ -47,16 +57,18 @@ class Client:
         """Return a new client; nothing is sent.
 
         Args:
-            requester: sends the requests: an actor, or a `HostRequester`.
+            requester: sends the requests: an actor, or a `HostRequester` for code outside actors.
             config: the apiservers, the credentials and the timeouts.
-            beside: another client of the same program. Both share the revisions seen; and, if their
-                    replicas are the same, the balancer: they use the same replica, and a failure is
-                    detected once for both, as all clients of a program share a connection upstream.
+            beside: another client of the same program. Both share the revisions that they have
+                seen. If they have the same replicas, they also share the balancer, which chooses
+                the replica to use. A failure is then detected once for both, as in client-go,
+                where all clients of a program share a connection.
         """
         if beside is None:
             return cls(Session(requester, config), Revisions())
-        shares = config.replicas == beside.session.config.replicas
-        balancer = beside.session.balancer if shares else None
+        balancer = None  # the session then creates its own
+        if config.replicas == beside.session.config.replicas:
+            balancer = beside.session.balancer
         return cls(Session(requester, config, balancer), beside.revisions)
 
     def resource(self, resource: GroupVersionResource | str) -> ResourceClient:
@@ -67,17 +79,17 @@ class Client:
                 (``events.events.k8s.io``); or group, version and name.
 
         Raises:
-            UnknownKind: the registry has no such resource.
+            UnknownKind: no built-in or registered resource has this name.
         """
-        names = find_resource(resource) if isinstance(resource, str) else resource
-        client = self._resources.get(names)
+        gvr = find_resource(resource) if isinstance(resource, str) else resource
+        client = self._resources.get(gvr)
         if client is None:
-            client = ResourceClient(self.session, names, self.revisions, self.guard)
-            self._resources[names] = client
+            client = ResourceClient(self.session, gvr, self.revisions, self.guard)
+            self._resources[gvr] = client
         return client
 
     def guarded(self, guard: Guard) -> "Client":
-        """Return this client, with ``guard`` called right before each write is sent.
+        """Return a copy of this client that calls ``guard`` right before each write is sent.
 
         The function returns for how many seconds writes are allowed, or raises an error; see
         `LeaderElector`.
@@ -85,7 +97,7 @@ class Client:
         return Client(self.session, self.revisions, guard)
 
     def impatient(self, seconds: float) -> "Client":
-        """Return this client with a time limit for each call, retries included."""
+        """Return a copy of this client with a time limit for each call, retries included."""
         return Client(self.session.impatient(seconds), self.revisions, self.guard)
 
     async def call(self, request: ApiRequest) -> ApiResponse:
@@ -96,17 +108,21 @@ class Client:
 ResultT = TypeVar("ResultT")
 
 
+#: The number of attempts of `retry_on_conflict`.
 TRIES_MAX: Final = 5
+#: The seconds before its second attempt. Each further pause is twice as long.
 PAUSE_FIRST: Final = 0.01
 
 
 async def retry_on_conflict(work: Callable[[], Awaitable[ResultT]]) -> ResultT:
-    """Call ``work``, which reads and writes, again while its write fails with a conflict.
+    """Call ``work`` until it does not raise a conflict, up to five times; return its result.
+
+    ``work`` must read the object anew each time before it writes, or the conflict will recur.
 
     Source: client-go ``util/retry``, controller-runtime ``controllerutil.CreateOrUpdate``.
 
     Raises:
-        Conflict: five times.
+        Conflict: all five attempts have failed with a conflict.
     """
     pause = PAUSE_FIRST
     for _ in range(TRIES_MAX - 1):
@@ -115,4 +131,5 @@ async def retry_on_conflict(work: Callable[[], Awaitable[ResultT]]) -> ResultT:
         except Conflict:
             await sleep(pause)
             pause *= 2
+    # The conflict of the last attempt is left to the caller.
     return await work()

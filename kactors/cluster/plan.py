@@ -1,4 +1,18 @@
-"""The plan of a cluster: hosts and their actors, for simulated and live clusters."""
+"""The data from which a cluster is started, for simulated and live clusters alike.
+
+A cluster is built in three steps:
+
+1. The user describes it with a `Topology`: the numbers of nodes, the zones and the settings.
+2. A `Blueprint` adds what the components of one cluster share, such as the issuer of their tokens
+   and the network's routes. Its methods derive the configuration of each component.
+3. `kactors.cluster.components` turns the blueprint into a `HostPlan` for each *host* (machine). It
+   has an `ActorPlan` for each component on that host, because components run as actors.
+
+A *simulated* cluster runs in one process with virtual time; a *live* one has real processes. A
+*knob* is a setting in the topology, named ``component.field``, which overrides that field of the
+component's configuration. A *lean* topology saves time by not storing the Events of built-in
+components. *Upstream* is the real Kubernetes, whose behaviour kactors imitates.
+"""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
@@ -31,7 +45,7 @@ if TYPE_CHECKING:
 
 @classes.frozen
 class RequestLimit:
-    """The request rate limit of a component."""
+    """A component's client-side rate limit: requests per second, and the size of a burst."""
 
     qps: float
     burst: int
@@ -49,11 +63,12 @@ AUTOSCALER_LIMIT: Final = RequestLimit(5.0, 10)
 
 @classes.frozen
 class ActorPlan:
-    """An actor that starts with each life of a host.
+    """An actor that is started whenever its host boots.
 
     Attributes:
+        name: the actor's name, which is its address on the host.
         factory: creates the actor at each start.
-        policy: the policy of its supervisor; by default the standard policy.
+        policy: decides how the actor is restarted after a failure; None for the standard policy.
     """
 
     name: str
@@ -66,9 +81,10 @@ class HostPlan:
     """A host with its actors.
 
     Attributes:
-        actors: the actors that each of its lives begins with.
-        machine: the machine of a node, which its programs share.
-        size: the cores and the memory of a simulated host; None if its work costs nothing.
+        actors: the actors that are started at each boot.
+        machine: the state that the components of a worker node share; None on other hosts.
+        size: the cores and the memory of a simulated host; None if CPU time and memory are not
+            simulated for it.
     """
 
     name: str
@@ -80,26 +96,32 @@ class HostPlan:
 
 @classes.frozen
 class Blueprint:
-    """The topology, and the client identities for its components.
+    """The topology of one cluster, with everything else that its components are configured from.
 
     Attributes:
-        authority: issues the identity of each component; the apiservers' own.
+        authority: issues the bearer token of each component. The apiservers verify tokens with it.
         cloud: the cloud that the nodes are in, if the topology has one.
         plugins: the user's own plugins for the schedulers.
         audit: the audit log of the apiservers, if there is one.
-        signing: signs certificate requests; without it, they wait.
-        service_hosts, api_services, proxy_certificate, fault_log: see `ApiServerConfig`.
-        underlay: maps addresses to the hosts that receive their packets.
-        store: the storage behind claimed volumes.
-        runtime_of: returns what makes the runtime of a node's containers, by the node's name.
-        addons: further objects that are to be there.
-        tokens: the tokens of programs on simulated hosts, by host, for those whose clients send
-            none.
+        signing: signs CertificateSigningRequests; without it, they get no certificate.
+        service_hosts: whether a host named ``NAME.NAMESPACE.svc`` serves that Service's webhooks.
+        api_services: whether the apiservers create APIServices for their own groups.
+        proxy_certificate: the files of the certificate and the key with which the apiservers call
+            extension servers.
+        fault_log: called with the traceback of an unexpected exception in an apiserver's request
+            handler. Without it, such an exception ends the apiserver.
+        addons: further Kubernetes objects that must exist in the cluster.
+        underlay: the routes between nodes, which map an IP address to the host that receives it.
+        store: the contents of PersistentVolumes.
+        runtime_of: takes the name of a node, and returns the factory of its container runtime.
+        tokens: by the name of a simulated host, the bearer token that is assumed for requests of
+            the user's programs there that carry none.
         on_event: called with each Event when a component records it, stored or not.
         on_unstored_event: called with each Event that a lean topology keeps out of the store.
-        spared_nodes: the nodes that no fault will strike. To save time they send no heartbeats,
-            and count as alive. Nodes can be added during a run, but not removed.
-        shared_store: the store of all members of etcd, if they are not to replicate their own.
+        spared_nodes: the nodes into which no fault will be injected. To save time they send no
+            heartbeats, and count as alive. Nodes can be added during a run, but not removed.
+        shared_store: the one store that replaces the members of etcd at the level of detail
+            ``fast``; None if each member has its own and replicates it with Raft.
         is_down: returns whether a simulated host is off; None in a live cluster.
     """
 
@@ -128,6 +150,7 @@ class Blueprint:
 
     @underlay.default
     def _underlying_network(self) -> Underlay:
+        """Return the cloud's route table, or fixed routes between the nodes without a cloud."""
         return self.cloud or wires(self.topology)
 
     def client_of(
@@ -136,21 +159,28 @@ class Blueprint:
         """Return the client configuration of a component.
 
         Args:
-            limit: the rate limit, unless knobs of clients set another one.
+            user: the identity with which the component authenticates.
+            limit: the rate limit, unless the knob ``client.qps`` is set. None for the client of an
+                administrator, which has no limit.
             master: the host of a component that uses only the apiserver there, as with kubeadm.
         """
         token = self.authority.for_user(user)
         replicas = apiservers(self.topology)
         if master and self.has_upstream_delays:
             replicas = tuple(replica for replica in replicas if replica.host == master)
-        # Administrators have no limit, and each of their commands connects anew.
-        recovery = self.recovery | ({} if limit else {"client_go": False})
+        recovery = self.recovery
+        if limit is None:
+            # Each command of an administrator connects anew, so it does not stay with a silent
+            # apiserver as a long-running program with client-go does.
+            recovery["client_go"] = False
         config = self.configured("client", ClientConfig, replicas=replicas, token=token, **recovery)
         if limit is None:
             return config
-        divert = self._pass_on_event if self.topology.lean else None
+        # Built-in components never change the objects that they read, so they need no copies. In a
+        # lean topology their Events go to the listeners instead of the apiserver.
+        divert = self._notify_unstored_event_listeners if self.topology.lean else None
         config = attrs.evolve(
-            config, own_copies=False, divert_events=divert, on_event=self._note_event
+            config, own_copies=False, divert_events=divert, on_event=self._notify_event_listeners
         )
         if "qps" in self.topology.knobs_of("client"):
             return config
@@ -158,21 +188,29 @@ class Blueprint:
 
     @property
     def has_upstream_delays(self) -> bool:
-        """True if components recover as slowly as upstream's; live ones never wait on purpose."""
-        return self.is_down is not None and not self.timing.quick
+        """True if components imitate the time that upstream's take to recover from a failure.
+
+        Only simulated clusters do, unless the knob ``timing.quick`` is set.
+        """
+        is_simulated = self.is_down is not None
+        return is_simulated and not self.timing.quick
 
     @property
     def recovery(self) -> dict[str, Any]:
-        """The fields of a `ClientConfig` that decide how a component recovers from failures."""
+        """The fields of a `ClientConfig` that decide how a component recovers from failures.
+
+        With upstream's delays, a client behaves like the client-go of the cluster's minor version.
+        Otherwise it keeps the defaults. Each call returns a new dictionary.
+        """
         if not self.has_upstream_delays:
             return {}
         return {"client_go": True, "is_down": self.is_down, "minor": self.topology.minor}
 
-    def _note_event(self, event: Object) -> None:
+    def _notify_event_listeners(self, event: Object) -> None:
         for listener in self.on_event:
             listener(event)
 
-    def _pass_on_event(self, event: Object) -> None:
+    def _notify_unstored_event_listeners(self, event: Object) -> None:
         for listener in self.on_unstored_event:
             listener(event)
 
@@ -185,6 +223,7 @@ class Blueprint:
         if name.endswith("controller-manager") and (
             "release_on_cancel" not in self.topology.knobs_of("election")
         ):
+            # As upstream, the next leader then has to wait until the Lease has expired.
             config = attrs.evolve(config, release_on_cancel=False)
         return config
 
@@ -194,7 +233,10 @@ class Blueprint:
         return self.configured("timing", Timing)
 
     def configured(self, component: str, config: type[ConfigT], **fixed: Any) -> ConfigT:
-        """Return a component's configuration; see `kactors.cluster.knobs.configured`."""
+        """Return an instance of the class ``config``, with the knobs of ``component`` applied.
+
+        ``fixed`` has the fields that the cluster sets itself, which are not available as knobs.
+        """
         return configured(component, self.topology.knobs_of(component), config, **fixed)
 
     def check_knobs(self) -> None:

@@ -133,7 +133,10 @@ class PodQuery:
             elif value:
                 parts.append((name, ",".join(value) if name in _LISTS else value))
         conditions = "&".join(f"{name}={quote(value, safe=_PLAIN)}" for name, value in parts)
-        return f"{','.join(self.namespaces)}/{pods}{'?' * bool(parts)}{conditions}"
+        text = f"{','.join(self.namespaces)}/{pods}"
+        if parts:
+            text += f"?{conditions}"
+        return text
 
     def pods_of(self, objects: Callable[[str], Iterable[Object]]) -> list[Object]:
         """Return the selected pods that have a node, the terminating and finished ones last.

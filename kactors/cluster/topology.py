@@ -1,8 +1,18 @@
-"""The topology of a cluster, as data.
+"""The topology of a cluster: a description of its nodes, zones and settings, as immutable data.
 
-As with kubeadm, a master has one member of etcd, one replica of the apiserver, and one of each
-component with leader election. Names are numbered (``m1``, ``n1``), so that a scenario can refer to
-hosts before the cluster exists.
+A `Topology` is the input from which kactors builds a cluster, either a *simulated* one (in one
+process, with virtual time) or a *live* one (with real processes). It starts nothing itself. It is
+validated when it is created, and derives the names and zones of the machines, which are called
+*hosts*. `NodePool`, `Machine` and `CloudOptions` are its parts.
+
+A *master* is a control plane node. As with kubeadm, it has one member of etcd, one replica of the
+apiserver, and one of each component with leader election. Hosts are numbered (``m1`` for masters,
+``n1`` for worker nodes), so that a test can refer to them before the cluster exists. A *knob* is a
+setting of one component, named ``component.field``.
+
+The repr of these classes must stay stable. A *replay token*, the string with which a user repeats a
+simulated run, contains a hash of the printed topology. So a new field must be left out of the repr,
+at least while it has its default value.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -19,13 +29,13 @@ from kactors.node.capacity import DEFAULT_CAPACITY
 ETCD_MEMBERS_MAX: Final = 7
 #: The IP families, as in `kactors.api.service_addresses`.
 FAMILIES: Final = ("IPv4", "IPv6")
-#: Components that a control plane can do without, where the API alone is wanted.
+#: The components that a topology can leave out, or replace by a program of the user.
 OPTIONAL: Final = ("kube-controller-manager", "kube-scheduler")
-#: The levels of detail of a simulated cluster.
+#: The levels of detail of a simulated cluster; see `Topology.detail`.
 EXACT: Final = "exact"
 FAST: Final = "fast"
 DETAILS: Final = (EXACT, FAST)
-#: The number of /24 pod ranges in 10.0.0.0/8, without those of Services.
+#: Each node needs a /24 range for its pods. So many fit into 10.0.0.0/8 beside those of Services.
 NODES_MAX: Final = 50_000
 
 
@@ -36,10 +46,13 @@ def _require_positive(instance: object, attribute: "attrs.Attribute[int]", value
 
 
 def _as_sorted_pairs(settings: Mapping[str, Any]) -> tuple[tuple[str, Any], ...]:
+    """Convert a mapping to pairs, which are immutable and print in a fixed order."""
     return tuple(sorted(dict(settings).items()))
 
 
 def _minimum_validator(least: float) -> Any:
+    """Return an attrs validator that accepts finite numbers from ``least`` on."""
+
     def validate_field(
         instance: object, attribute: "attrs.Attribute[float]", value: object
     ) -> None:
@@ -109,9 +122,8 @@ class CloudOptions:
     Attributes:
         region: the region in which all its zones are.
         instance_type: the instance type of every node.
-        ip_mode: the mode of load balancers: ``VIP`` if connections arrive at nodes as
-            they were sent, or
-            ``Proxy`` if the load balancer makes its own, to node ports.
+        ip_mode: the mode of load balancers: ``VIP`` if connections arrive at nodes as they were
+            sent, or ``Proxy`` if the load balancer makes its own, to node ports.
     """
 
     region: str = "region-1"
@@ -137,6 +149,7 @@ def _newest_release() -> str:
 
 
 def _to_ip_families(families: Iterable[str]) -> tuple[str, ...]:
+    """Accept both a sequence of families and a string such as ``IPv4,IPv6``."""
     return tuple(families.split(",") if isinstance(families, str) else families)
 
 
@@ -167,11 +180,11 @@ class Topology:
             the main one first.
         master_machine: the cores and the memory of each simulated control plane node; None if
             its work is to cost nothing, which is quicker to simulate.
-        stands_for: how many objects each object of a resource stands for in the cost of lists and
+        stands_for: a weight for each resource, which multiplies the simulated cost of its lists and
             caches. With ``{"pods": 500}``, ten pods load the API servers like 5,000.
         detail: the level of detail in the simulated world. ``exact`` sends every message. ``fast``
-            replaces the members of etcd by one store, and takes shortcuts over healthy links; the
-            objects, Events and failures are the same.
+            replaces the members of etcd by one store, and takes shortcuts over network links that
+            have no fault; the objects, Events and failures are the same.
         lean: whether to omit some writes that users could see, to speed up large clusters: built-in
             components store no Events, and kubelets report a pod as starting only if that takes
             five seconds.
@@ -223,14 +236,18 @@ class Topology:
                 )
 
     def __repr__(self) -> str:
-        usual = {"master_machine": Machine(), "stands_for": (), "detail": EXACT, "lean": False}
-        values = {field.name: getattr(self, field.name) for field in attrs.fields(Topology)}
-        # These are left out if possible: replay tokens contain a hash of the printed topology.
-        shown = (name for name in values if name not in usual or values[name] != usual[name])
-        return f"Topology({', '.join(f'{name}={values[name]!r}' for name in shown)})"
+        # These fields are printed only if they differ from these defaults, so that the replay
+        # tokens of topologies that do not use them stay valid.
+        defaults = {"master_machine": Machine(), "stands_for": (), "detail": EXACT, "lean": False}
+        shown = []
+        for field in attrs.fields(Topology):
+            value = getattr(self, field.name)
+            if field.name not in defaults or value != defaults[field.name]:
+                shown.append(f"{field.name}={value!r}")
+        return f"Topology({', '.join(shown)})"
 
     def __attrs_post_init__(self) -> None:
-        _ = self.minor  # which raises what is wrong with the release
+        _ = self.minor  # raises InvalidTopology if the release is not supported
         if unknown := [name for name in self.without if name not in OPTIONAL]:
             raise InvalidTopology(f"without is {unknown!r}: give some of {', '.join(OPTIONAL)}")
         if twice := [name for name in self.without if name in self.replaced]:
@@ -243,7 +260,8 @@ class Topology:
                 "masters, or True"
             )
         families = self.ip_families
-        if not families or len(set(families)) < len(families) or {*families} - {*FAMILIES}:
+        has_duplicates = len(set(families)) < len(families)
+        if not families or has_duplicates or not set(families).issubset(FAMILIES):
             raise InvalidTopology(
                 f"ip_families is {families!r}: give IPv4, IPv6, or both, the main one first"
             )
@@ -252,6 +270,7 @@ class Topology:
                 f"masters is {self.masters!r}: give 1 to {ETCD_MEMBERS_MAX}, preferably an odd "
                 "number"
             )
+        # A single string would pass for a sequence of one-letter zones.
         if isinstance(cast("object", self.zones), str):
             raise InvalidTopology(f"zones is {self.zones!r}: give a tuple of names")
         if not self.zones or len(set(self.zones)) < len(self.zones):
@@ -274,7 +293,7 @@ class Topology:
 
     @property
     def minor(self) -> int:
-        """The second number of the Kubernetes release."""
+        """The minor version of the Kubernetes release, such as 33 for 1.33."""
         from kactors.api.releases import minor_of
 
         try:
@@ -285,13 +304,18 @@ class Topology:
     @property
     def detail_name(self) -> str:
         """The level of detail as results name it, such as ``fast`` or ``fast, lean``."""
-        return self.detail + ", lean" * self.lean
+        if self.lean:
+            return f"{self.detail}, lean"
+        return self.detail
 
     @property
     def replaced(self) -> dict[str, str]:
         """The components in whose place a program runs, with its command line."""
-        enabled = zip(OPTIONAL, (self.controller_manager, self.scheduler), strict=True)
-        return {name: program for name, program in enabled if program}
+        programs = {
+            "kube-controller-manager": self.controller_manager,
+            "kube-scheduler": self.scheduler,
+        }
+        return {name: program for name, program in programs.items() if program}
 
     @property
     def nodes(self) -> int:
@@ -330,8 +354,12 @@ class Topology:
 
     def zone(self, number: int, pool: NodePool | None = None) -> str:
         """Return the zone of a control plane node or worker node by its number, from 1."""
-        named = dict(pool.labels if pool else ()).get("topology.kubernetes.io/zone", "")
-        return named if named in self.zones else self.zones[(number - 1) % len(self.zones)]
+        # A pool can pin its nodes to one zone with the standard label. Otherwise it is round-robin.
+        labels = dict(pool.labels) if pool else {}
+        pinned_zone = labels.get("topology.kubernetes.io/zone", "")
+        if pinned_zone in self.zones:
+            return pinned_zone
+        return self.zones[(number - 1) % len(self.zones)]
 
     def each_node(self) -> Iterator[tuple[int, NodePool]]:
         """Yield the number of each node, from 1, with its pool."""
