@@ -1,24 +1,32 @@
-"""The Raft state machine: one member, and the events that it steps through.
+"""The Raft algorithm for one member of a cluster, as a state machine without I/O.
 
-Theory of operation
-===================
+This is the *core*, designed like etcd's Raft library. The code around it, the *driver*, owns the
+clock, the disk and the network. Nothing here reads a clock or uses unseeded random numbers, so the
+same events always have the same results. Time is counted in *ticks*, and members are identified by
+integers. "The paper" is Ongaro and Ousterhout's In Search of an Understandable Consensus Algorithm.
 
 An event is a message (`Raft.step`), a tick (`Raft.tick`), a request (`Raft.propose`,
 `Raft.read_index`, ...) or the driver's report of progress (`Raft.persisted`, `Raft.applied`). It
-changes the state at once and does nothing else; the resulting messages and writes are collected
-until the driver takes them with `Raft.ready`. A message is processed in three steps:
+changes the state at once and does nothing else. The resulting messages and writes are collected
+until the driver takes them with `Raft.ready`. A message is processed in two steps:
 
-1. *Term*. A newer term makes this member a follower of it; an older one is answered with
-   ours and goes no further (`kactors.raft.election`).
+1. *Term*. As a rule, a newer term makes this member a follower in that term, and a message of an
+   older term goes no further. `kactors.raft.election` has the exceptions, such as pre-votes.
 2. *Handler*. `kactors.raft.handlers.HANDLERS` maps (role, message type) to the function that
    handles it. Every pair is listed, also those that mean "ignore" and those that cannot
    happen, so the table is the specification and a test checks that it is total.
-3. *Commit*. A leader may have gained a quorum for a later entry.
 
-Handlers are grouped by topic: `election`, `check_quorum`, `replication`, `membership`, `snapshot`,
-`read_index`, `transfer`, `recovery`. They are functions over a `Raft`, whose state they share.
+This module has the state and the entry points. The rules are in one module for each topic:
+`election`, `check_quorum`, `replication`, `membership`, `snapshot`, `read_index`, `transfer` and
+`recovery`. They are functions that take a `Raft` and change its attributes.
 
-Nothing here reads a clock, uses unseeded random numbers or does I/O.
+Three terms go beyond the paper:
+
+* A member *protects* its leader: while it has recently heard from one, it refuses to vote.
+* A leader can therefore hold a *lease*, a time in which no other can be elected. If so configured,
+  it answers reads during that time without asking a quorum.
+* A member is *recovering* if it has started with an empty disk. It may have forgotten its votes,
+  so it receives the log but counts in no quorum until that is safe again.
 """
 
 from collections import deque
@@ -64,17 +72,18 @@ class Raft:
         log: entries, and how far they are durable, committed and applied.
         membership: the configuration in effect.
         now: ticks since this start.
-        elapsed: ticks since the leader's last message, or since a vote; ``timeout`` bounds them.
+        elapsed: ticks since the leader's last message, or since a vote.
+        timeout: the random election timeout; a campaign starts when ``elapsed`` reaches it.
         attempt: the number of election timeouts that were drawn earlier in this term.
         votes: ``{voter: granted}`` of the present campaign.
         progress: ``{member: Progress}`` while leading, this member included.
         others: the members to replicate to, while leading.
-        disks_of_removed: ``{member: (disk, round)}`` as in `Progress`, for members that were
-            removed under this leader and may be added again.
+        disks_of_removed: the last known storage of each member that was removed under this
+            leader and may be added again, as ``{member: (disk, round)}``; see `Progress`.
         opening_index: the index of the empty entry with which the leader began its term.
         transferee: the member that leadership is handed to.
-        lease_forfeited: a `TimeoutNow` of this term was sent, so members may not protect the
-            leader.
+        lease_forfeited: this leader has told another member to campaign at once (`TimeoutNow`).
+            Members vote for that one despite their leader, so no lease is safe in this term.
     """
 
     __slots__ = (
@@ -139,27 +148,38 @@ class Raft:
         self.term = hard_state.term
         self.vote = hard_state.vote
         self.recovering = hard_state.recovering or recovery.is_blank(config, storage)
-        self.disk = hard_state.disk or (config.boot if self.recovering else 0)
+        self.disk = hard_state.disk
+        if self.recovering and not self.disk:
+            # A new storage needs a new number, and `boot` differs at each start of the member.
+            self.disk = config.boot
+        #: While recovering: the index that the leader has named, which this member must have
+        #: committed before its recovery can end.
         self.recovered_by: int | None = None
+        #: While recovering: counts ticks, to repeat the request for that index.
         self.recovery_elapsed = 0
         self.role = Role.FOLLOWER
         self.leader: int | None = None
         self.now = 0
-        self.attempt = -1
+        self.attempt = -1  # `become_follower` below draws the first timeout, which makes it 0
         self.elapsed = 0
         self.timeout = 0
         self.votes: dict[int, bool] = {}
         self.progress: dict[int, Progress] = {}
         self.others: tuple[int, ...] = ()
+        #: The linearizable reads that wait for their confirmation.
         self.reads = Reads(config.boot)
+        #: The snapshot that is being received from the leader, if any.
         self.incoming = partial
         self.opening_index = 0
         self.log = RaftLog(storage, max_applying_bytes=config.max_applying_bytes)
         self.membership = Membership(storage.snapshot.index, storage.snapshot.configuration)
+        #: Collects the messages and other work for the next `Ready`.
         self.ready_builder = ReadyBuilder(hard_state)
+        # This also creates the attributes that only a leader uses.
         self.leave_leadership()
         if observe is not None:
             trace.init_state(self)
+        # Restore the commit index and the configuration from the stored log.
         recovery.recall(self, hard_state, applied_index)
         election.become_follower(self, self.term, None)
 
@@ -174,10 +194,11 @@ class Raft:
         if self.observe is not None:
             trace.received(self, message, sender)
         if message.term != self.term:
-            admit = (
-                election.admit_newer_term if message.term > self.term else election.admit_older_term
-            )
-            if not admit(self, message, sender):
+            if message.term > self.term:
+                is_admitted = election.admit_newer_term(self, message, sender)
+            else:
+                is_admitted = election.admit_older_term(self, message, sender)
+            if not is_admitted:
                 return
         HANDLERS[self.role, type(message)](self, message, sender)
 
@@ -193,11 +214,14 @@ class Raft:
 
     def persisted(self, number: int) -> None:
         """Record that the writes of all `Ready` up to ``number`` are durable."""
+        # A candidate counts its own vote only once that is durable. `vote_term` is the term of such
+        # a vote among these writes, or 0.
         vote_term = self.log.end_writes(number)
         election.count_own_vote(self, vote_term)
         if self.role is Role.LEADER:
             replication.note_durable(self)
         elif self.recovering:
+            # The end of a recovery may have waited for these writes.
             recovery.consider(self)
 
     def applied(self, index: int) -> None:
@@ -289,6 +313,7 @@ class Raft:
         """Record that messages to ``member`` are probably lost."""
         progress = self.progress.get(member)
         if progress is not None and progress.state is ProgressState.REPLICATE:
+            # Stop streaming entries, and send one message at a time until the member answers.
             progress.become_probe()
 
     def send_chunk(self, request: ChunkRequest, data: bytes) -> None:
@@ -331,6 +356,8 @@ class Raft:
     def ready(self) -> Ready | None:
         """Return the driver's next work, or ``None`` if there is none. See `Ready`."""
         if self.role is Role.LEADER:
+            # A leader creates its messages only here, so that all reads and proposals since the
+            # last `Ready` share them.
             if self.reads.waiting:
                 read_index.flush(self)
             replication.flush(self)
@@ -340,7 +367,7 @@ class Raft:
         """Return the present status of this member."""
         return status_of(self)
 
-    # For the modules with the handlers
+    # For the modules of this package only
 
     def send(self, to: int, message: Message) -> None:
         """Send a message that does not depend on this member's disk."""
@@ -349,7 +376,7 @@ class Raft:
             trace.sent(self, to, message)
 
     def promise(self, to: int, message: Message) -> None:
-        """Send a message after the state that it reports is durable."""
+        """Send a message, such as a vote, only after the state that it reports is durable."""
         self.ready_builder.promises.append((to, message))
         if self.observe is not None:
             trace.sent(self, to, message)
@@ -369,8 +396,10 @@ class Raft:
         self.progress = {}
         self.others = ()
         self.disks_of_removed: dict[int, tuple[int | None, int]] = {}
+        #: The ticks since the last heartbeat.
         self.heartbeat_elapsed = 0
         self.transferee: int | None = None
+        #: The ticks since the transfer began; it is given up after an election timeout.
         self.transfer_elapsed = 0
         self.lease_forfeited = False
         self.uncommitted = Uncommitted(self.config.max_uncommitted_bytes)
@@ -378,6 +407,7 @@ class Raft:
     def new_progress(self) -> Progress:
         """Return the initial progress of a member that the leader did not track before."""
         config = self.config
+        # Flow control: limits the appends that the member has not acknowledged yet.
         inflights = Inflights(
             count_max=config.max_inflight_messages, bytes_max=config.max_inflight_bytes
         )
@@ -387,7 +417,9 @@ class Raft:
 class Uncommitted:
     """The total size of the proposals that this leader has appended and not committed.
 
-    Entries of earlier leaders are never counted, so their commit does not reduce the total.
+    A leader refuses proposals beyond a limit, so that its log cannot grow without bounds while it
+    has no quorum. Entries of earlier leaders are never counted, so their commit does not reduce the
+    total.
     """
 
     __slots__ = ("_batches", "_limit", "bytes")
