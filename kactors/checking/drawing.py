@@ -48,11 +48,11 @@ def _summary_line(check: Check) -> str:
 
 def _draw_failure(failure: Failure) -> str:
     layout = lay_out(failure, MOST_DRAWN)
-    left_out = (
-        f"<p class=note>{layout.left_out:,} earlier operations are not drawn.</p>"
-        if layout.left_out
-        else ""
-    )
+    left_out = ""
+    if layout.left_out == 1:
+        left_out = "<p class=note>1 earlier operation is not drawn.</p>"
+    elif layout.left_out:
+        left_out = f"<p class=note>{layout.left_out:,} earlier operations are not drawn.</p>"
     return _FAILURE.substitute(
         blocked=escape(f"{failure.blocked.action} → {failure.blocked.answer}"),
         client=escape(failure.blocked.client),

@@ -1,9 +1,23 @@
 """The linearizability checker.
 
-A history is linearizable if there is an order of its operations that respects real time and
-explains all results. `check` splits a history by its model, checks each part by a fast algorithm or
-a search, and returns *linearizable*, *not linearizable* (with the reason), or *unknown* if the
-budget is exhausted.
+A *history* is the list of the operations that clients have made, each with its result and the times
+of its call and return. A *model* says how a correct system behaves, one *step* (operation) at a
+time. The history is linearizable if some order of its operations respects real time and gives these
+results in the model. An operation without an answer may have taken effect or not.
+
+`check` works in three stages:
+
+1. The model splits the history into independent *parts*, such as one for each key.
+2. Each part is decided by a fast algorithm of the model if one applies, and otherwise by a search.
+   That can take exponential time, so the searches share a *budget* of model steps. A part that
+   exhausts it is undecided, and the verdict is then *unknown* unless another part fails.
+3. If all parts pass, their orders must also fit together. They always do, except in histories
+   without sequence numbers in which several clients go from one part to another at the same
+   instant. The parts concerned are then *joined* and checked as one.
+
+A violation is explained by a `Failure`, with the shortest prefix of the part that has no valid
+order. Its *symptom* is the kind of violation in words, such as "a stale read". One bug tends to
+cause many violations with one symptom, so only the earliest of each symptom is reported.
 
 Sources: Herlihy and Wing, Linearizability, TOPLAS 12(3), 1990; Wing and Gong, Testing and Verifying
 Concurrent Objects, JPDC 17, 1993; Lowe, Testing for Linearizability, CCPE 29(4), 2017.
@@ -29,12 +43,12 @@ from kactors.console.plain_text import counted
 
 #: Steps of a model that `check` takes before it gives up: some ten seconds, some 300 MB at worst.
 DEFAULT_BUDGET = 2_000_000
-#: Steps that may be taken in any case to see whether another violation shows earlier.
-_LOOK_AROUND = 10_000
+#: The steps that are granted after a violation, to look for an earlier or a different one.
+_EXTRA_STEPS = 10_000
 #: Steps of the search in parts that have to be checked together; each operation needs two or so.
 _JOINED_STEPS = 20_000
 #: The operations that are checked again, in total, to find further symptoms in a failing part.
-_RECHECKED = 4_000
+_RECHECKED_OPERATIONS_MAX = 4_000
 #: The warning of a run whose history has the verdict `Verdict.UNKNOWN`.
 UNDECIDED = (
     "a history was too hard to check for linearizability, so a part of it was not checked: use "
@@ -52,7 +66,7 @@ class Verdict(enum.StrEnum):
 
 @attrs.frozen(kw_only=True)
 class Failure:
-    """Why a history is not linearizable.
+    """The explanation of why a history is not linearizable.
 
     Attributes:
         prefix: the shortest prefix without a valid order, reduced to the relevant part (for a
@@ -156,17 +170,21 @@ def check(
     Raises:
         TypeError: the model does not support an operation's action.
     """
-    carried_out = [op for op in operations if op.error is None]
-    happened = with_usable_numbers(carried_out)
-    if happened is not carried_out:  # a symptom finds its operation in the history by identity
-        unnumbered = iter(happened)
-        operations = [next(unnumbered) if op.error is None else op for op in operations]
-    parts = (KeyValue() if model is None else as_model(model)).split(happened)
+    not_refused = [op for op in operations if op.error is None]
+    executed = with_usable_numbers(not_refused)
+    if executed is not not_refused:
+        # The sequence numbers were inconsistent, so `executed` has copies without them. Put these
+        # into the history too, because `symptom_of` finds an operation there by identity.
+        copies = iter(executed)
+        operations = [next(copies) if op.error is None else op for op in operations]
+    parts = (KeyValue() if model is None else as_model(model)).split(executed)
     allowance = SearchBudget(budget) if stop is None else SearchBudget(budget, stop)
-    unspent = 0  # what a violation that was found has left of the budget to no avail
+    withheld = 0  # steps that were taken out of the allowance without being spent
     failures: list[Failure] = []
-    orders: list[tuple[Part, Sequence[int]]] = []
-    undecided, only_by_parts = 0, False
+    orders: list[tuple[Part, Sequence[int]]] = []  # each part that has passed, with its order
+    undecided = 0
+    only_by_parts = False
+    # Small parts come first, so that one hard part cannot use up the budget of the easy ones.
     for part in sorted(parts, key=lambda part: len(part.operations)):
         try:
             decision = _decide(part, allowance)
@@ -187,92 +205,134 @@ def check(
             separate = _separate_failures(part, operations)
             failures += [failure for failure in separate if failure.symptom not in symptoms]
         if is_first and not all_parts:
+            # The verdict is known. The other parts can only show an earlier violation, so they get
+            # no more steps than were spent so far, plus a small reserve.
             spent = budget - allowance.left
-            unspent = max(0, allowance.left - spent - _LOOK_AROUND)
-            allowance.left -= unspent
-    if len(orders) == len(parts) and (joined := joined_part(happened, orders)):
-        # The parts multiply each other's choices, so this search must not cost the verdict.
-        unspent = max(0, allowance.left - _JOINED_STEPS)
-        allowance.left -= unspent
+            withheld = max(0, allowance.left - spent - _EXTRA_STEPS)
+            allowance.left -= withheld
+    if len(orders) == len(parts) and (joined := joined_part(executed, orders)):
+        # A search of joined parts is far more expensive than those of the single ones. It gets a
+        # small budget, and if that is not enough, the verdict of the single parts stands.
+        withheld = max(0, allowance.left - _JOINED_STEPS)
+        allowance.left -= withheld
         only_by_parts = True
         if 2 * len(joined.operations) <= _JOINED_STEPS:
             with suppress(OutOfBudget):
-                if (decision := _decide(joined, allowance)).blocked is not None:
+                decision = _decide(joined, allowance)
+                if decision.blocked is not None:
                     on_violation(joined.operations[decision.blocked])
                     failures.append(_failure_of(joined, decision, allowance, operations))
                 only_by_parts = False
-    verdict = Verdict.UNKNOWN if undecided else Verdict.LINEARIZABLE
-    by_symptom: dict[str, Failure] = {}
-    for failure in sorted(failures, key=lambda one: (one.until_ns, one.last.return_sequence or 0)):
-        by_symptom.setdefault(failure.symptom, failure)
+    reported = _earliest_of_each_symptom(failures)
     return Check(
-        verdict=Verdict.NOT_LINEARIZABLE if failures else verdict,
+        verdict=_verdict_of(failures, undecided),
         operations=len(operations),
-        steps=budget - allowance.left - unspent,
+        steps=budget - allowance.left - withheld,
         parts=len(parts),
         undecided=undecided,
-        failure=next(iter(by_symptom.values()), None),
-        failures=tuple(by_symptom.values()),
+        failure=reported[0] if reported else None,
+        failures=reported,
         only_by_parts=only_by_parts,
-        succeeded=sum(op.return_ns is not None for op in happened),
+        succeeded=sum(op.return_ns is not None for op in executed),
     )
 
 
+def _verdict_of(failures: Sequence[Failure], undecided_parts: int) -> Verdict:
+    """Return the verdict on a whole history; one failure decides it, despite undecided parts."""
+    if failures:
+        return Verdict.NOT_LINEARIZABLE
+    if undecided_parts:
+        return Verdict.UNKNOWN
+    return Verdict.LINEARIZABLE
+
+
+def _earliest_of_each_symptom(failures: Sequence[Failure]) -> tuple[Failure, ...]:
+    """Return one failure for each symptom, in the order of their times."""
+    by_symptom: dict[str, Failure] = {}
+    for failure in sorted(failures, key=lambda one: (one.until_ns, one.last.return_sequence or 0)):
+        by_symptom.setdefault(failure.symptom, failure)
+    return tuple(by_symptom.values())
+
+
 def _decide(part: Part, budget: SearchBudget) -> Decision:
-    return part.model.shortcut(part.operations) or search(part.model, part.operations, budget)
+    """Check one part; the result's ``blocked`` is the index of an operation that fits no order.
+
+    It is None if the part is linearizable.
+
+    Raises:
+        OutOfBudget: the search has used up the budget.
+    """
+    decision = part.model.shortcut(part.operations)
+    if decision is None:
+        decision = search(part.model, part.operations, budget)
+    return decision
 
 
 def _later_failures(part: Part, first: Failure, history: Sequence[Operation]) -> Iterator[Failure]:
     """Yield the failures that remain when the wrong reads before them are left out of a part."""
     model, operations, failure = part.model, part.operations, first
-    budget = SearchBudget(_LOOK_AROUND)
+    budget = SearchBudget(_EXTRA_STEPS)
     with suppress(OutOfBudget):
         if isinstance(model, KeyValue | Register):
-            # These reads are wrong in any order, so they are found however late they come.
+            # A read of a value that nobody has written is wrong in any order, so it is found
+            # however late it comes. It has one of two symptoms: the value is that of a refused put,
+            # or it is not. Report the first read of each sort.
             refused = {op.action.value for op in history if op.error and isinstance(op.action, Put)}
-            reads = list(reads_of_unwritten_values(operations))[::-1]
-            for read in {read.result in refused: read for read in reads}.values():
+            first_reads: dict[bool, Operation] = {}
+            for read in reversed(list(reads_of_unwritten_values(operations))):
+                first_reads[read.result in refused] = read
+            for read in first_reads.values():
                 puts = [op for op in operations if isinstance(op.action, Put)]
                 alone = Part(model, (*puts, read))
                 yield _failure_of(alone, _decide(alone, budget), budget, history)
-        for _ in range(_RECHECKED // len(operations)):
+        for _ in range(_RECHECKED_OPERATIONS_MAX // len(operations)):
             wrong = failure.blocked
             if not model.readonly(wrong):
                 return  # the rest of the history depends on its effect
+            # Leave out every answered operation with this action and result, and check again.
             answer = (wrong.action, wrong.result, False)
             operations = tuple(
                 [op for op in operations if (op.action, op.result, op.unknown) != answer]
             )
             rest = Part(model, operations)
-            if (decision := _decide(rest, budget)).blocked is None:
+            decision = _decide(rest, budget)
+            if decision.blocked is None:
                 return
             failure = _failure_of(rest, decision, budget, history)
             yield failure
 
 
 def _separate_failures(part: Part, history: Sequence[Operation]) -> Iterator[Failure]:
-    """Yield the first failure of the writes, of the reads of nothing, and of the other reads.
+    """Check three selections from a part, and yield the first failure of each.
 
-    Each check leaves out the other answers, so that no number of wrong ones hides a violation.
+    They are the writes alone, the writes with the reads that found no value, and the writes with
+    the reads that found one. So wrong answers of one sort cannot hide a violation of another.
     """
     if not isinstance(part.model, KeyValue | Register):
         return
     # The lists keep their order, which is that of a client's operations within an instant.
-    plain = [effect for op in part.operations for effect in without_comparison(op)]
+    plain: list[Operation] = []
+    for operation in part.operations:
+        plain.extend(without_comparison(operation))
     for operations in (
         [op for op in part.operations if not isinstance(op.action, Get)],
         [op for op in plain if not isinstance(op.action, Get) or op.result is None],
         [op for op in plain if not isinstance(op.action, Get) or op.result is not None],
     ):
         rest = Part(part.model, tuple(operations))
-        budget = SearchBudget(_LOOK_AROUND + 2 * len(operations))
+        budget = SearchBudget(_EXTRA_STEPS + 2 * len(operations))
         with suppress(OutOfBudget):
-            if (decision := _decide(rest, budget)).blocked is not None:
+            decision = _decide(rest, budget)
+            if decision.blocked is not None:
                 yield _failure_of(rest, decision, budget, history)
 
 
 def without_comparison(operation: Operation) -> Iterator[Operation]:
-    """Yield what an operation may have done: for a cas, that is a put unless it has failed."""
+    """Yield an operation with its effect only, so that the result of a comparison is not checked.
+
+    A compare-and-swap becomes a put if it has or may have succeeded, and nothing if it has failed.
+    Any other operation is yielded unchanged.
+    """
     action = operation.action
     if not isinstance(action, Cas):
         yield operation
@@ -283,6 +343,7 @@ def without_comparison(operation: Operation) -> Iterator[Operation]:
 def _failure_of(
     part: Part, decision: Decision, budget: SearchBudget, history: Sequence[Operation]
 ) -> Failure:
+    """Explain a violation in a part; ``history`` is the whole one, with refused operations."""
     model, operations = part.model, part.operations
     prefix = shortest_prefix(model, operations, decision, budget)
     assert prefix.decision.blocked is not None

@@ -133,6 +133,15 @@ def test_a_long_prefix_is_cut_at_the_front() -> None:
     assert "earlier operations are not drawn" in " ".join(page.text)
 
 
+def test_one_operation_that_is_left_out_is_named_in_the_singular(monkeypatch) -> None:
+    history = broken_load(30)
+    failure = check(history).failure
+    assert failure is not None
+    monkeypatch.setattr("kactors.checking.drawing.MOST_DRAWN", len(failure.prefix) - 1)
+
+    assert "1 earlier operation is not drawn." in " ".join(outline(history).text)
+
+
 def check_geometry(layout: Layout) -> None:
     """Bars do not overlap, dots lie in their bars and go right in the order of their places."""
     rows: dict[float, float] = {}

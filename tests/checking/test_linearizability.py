@@ -349,7 +349,7 @@ def test_a_result_is_true_only_for_a_linearizable_history_in_which_something_suc
 def test_after_a_violation_other_parts_get_few_steps_unless_all_are_wanted(
     monkeypatch, all_parts, undecided
 ):
-    monkeypatch.setattr("kactors.checking.linearizability._LOOK_AROUND", 5)
+    monkeypatch.setattr("kactors.checking.linearizability._EXTRA_STEPS", 5)
     wrong, told = op(Get("y"), 0, 1, 7), []
     long = [op(Put("x", 1), 2 * n, 2 * n + 1) for n in range(20)]
 

@@ -151,7 +151,7 @@ STALE = [(Put("x", 1), None), (Put("x", 2), None), (Get("x"), 1)]
     ],
 )
 def test_each_kind_of_answer_is_checked_alone_if_all_parts_are_wanted(steps, further, monkeypatch):
-    monkeypatch.setattr("kactors.checking.linearizability._RECHECKED", 0)
+    monkeypatch.setattr("kactors.checking.linearizability._RECHECKED_OPERATIONS_MAX", 0)
 
     failures = check(in_turn(*STALE, *steps), more_symptoms=True, all_parts=True).failures
 

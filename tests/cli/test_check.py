@@ -428,7 +428,7 @@ def test_an_accepted_violation_warns_that_it_may_hide_others(tmp_path: Path) -> 
 
 
 def test_other_keys_get_all_steps_after_an_accepted_violation(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr(linearizability, "_LOOK_AROUND", 0)
+    monkeypatch.setattr(linearizability, "_EXTRA_STEPS", 0)
     puts = [op(Put("y", n % 3), 10, 20, client=f"c{n}") for n in range(6)]
     history = text([*BAD, op(DeleteKey("y"), 6, 7, 0), *puts, op(Get("y"), 30, 31, 0)])
 
