@@ -1,4 +1,29 @@
-"""An entity in memory: the actor that gives each request, reminder and post its turn."""
+"""The activation of an entity: the actor that runs it while it is in memory.
+
+An *entity* is an object of the user's, with an id and a durable state. All that is stored about it
+is one *record* in a shared store. The *region*, the actor that runs the entities of one host,
+starts an `Activation` when a message for an entity arrives. The activation handles one request at a
+time; that is a *turn*. In a turn, `Instance` runs the user's handler and returns a new record. The
+activation *stages* the record with `Commits`, which writes it in the background and holds the
+answer back until the store has confirmed the write.
+
+There are four kinds of turns:
+
+* `Deliver` brings a client's message. The client repeats it until it has an answer, always with the
+  same *stamp*, a number from its clock. The record keeps a *receipt* with the stamp and the answer,
+  so a repetition gets the first answer and is not executed again. The record's *horizon* is the
+  highest stamp whose receipt was dropped; requests up to it are refused.
+* `Remind` says that something in the record is due: a *reminder* (a stored timer), or the *check*,
+  a time at which undelivered posts are taken up again or the row of a deleted entity is removed.
+* `Collect` asks the entity to apply the *posts* of another. A post is a message that is stored in
+  the *outbox* of its sender's record. The receiver reads it from the store, and commits its effect
+  together with a *mark*, the id of the last post that it has applied from that sender.
+* `Settle` then asks the sender to remove the marked posts from its outbox. Both requests come from
+  a *courier*, a task on the sender's host. Because of the mark, a courier can repeat them after a
+  crash, and each post is still applied exactly once.
+
+`TryAgain` ends a turn without an outcome, and makes the caller repeat its request.
+"""
 
 from __future__ import annotations
 
@@ -36,6 +61,7 @@ from kactors.wire import WireError, encode
 if TYPE_CHECKING:
     from kactors.entities.region import Region
 
+#: The longest delay of a reminder whose handler has failed because of a deadlock between entities.
 _CYCLE_PAUSE_MS: Final = 2000
 #: After so many posts of one sender, or so much time, others get their turn.
 _POSTS_AT_ONCE: Final = 128
@@ -44,6 +70,7 @@ _POSTS_SECONDS: Final = 1.0
 _READ_AHEAD: Final = 64
 #: The number of further senders after which an entity looks for marks that it can forget.
 _NEW_MARKS_MAX: Final = 32
+#: A mark stores the error of a rejected post. A larger error is replaced by the start of its text.
 _ERROR_BYTES_MAX: Final = 2000
 _ERROR_CHARACTERS_MAX: Final = 500
 
@@ -51,14 +78,17 @@ _ERROR_CHARACTERS_MAX: Final = 500
 class Activation(Actor):
     """Runs an `Entity`.
 
-    Whenever the instance may differ from the record in more than its state, or a commit has failed,
-    it stops. The next request then starts a new one from the store.
+    The activation stops when a commit has failed, or when the user's object cannot be trusted any
+    more, as after an unexpected exception in a handler. It is not restarted: the next request
+    starts a new activation from the store.
 
     Args:
+        kind: the description of the entity's class.
+        key: the entity's kind and id, as ``KIND:ID``.
         factory: creates the entity.
     """
 
-    serial = True
+    serial = True  # a handler ends before the next one begins, even if it awaits
     restart_policy = RestartPolicy(restart=RestartCondition.TEMPORARY)
 
     def __init__(
@@ -69,14 +99,17 @@ class Activation(Actor):
         self._key = key
         self._commits = Commits(region, key, self._abandon)
         self.instance = Instance(self, region, kind, key, self._commits, factory=factory)
+        #: The number of marks at which the unneeded ones are dropped next.
         self._marks_max = _NEW_MARKS_MAX
         #: A request with a higher stamp is new, which spares a search of the receipts.
         self._highest_stamp = 0
-        #: For some senders their next posts, or else the answer that they get.
+        #: By sender, what was read ahead from its outbox: the posts to apply next, or the complete
+        #: answer to its `Collect` if no post can be applied.
         self._inbox: dict[str, list[Post] | Collected] = {}
 
     async def on_start(self) -> None:
-        """Keep the bugs of the entity's tasks from ending a live host."""
+        """Make a bug in the entity's tasks end only this actor, unless the host is simulated."""
+        # In a simulation the bug must propagate, so that it fails the test.
         self.life.cell.is_isolated = not self.life.system.is_simulated
 
     def on_down(self, address: Address, reason: str) -> None:
@@ -88,11 +121,13 @@ class Activation(Actor):
     async def take_turn(self, request: Deliver | Remind | Collect | Settle, sender: Address) -> Any:
         """Serve a request, whose answer leaves when the store has confirmed it."""
         if not isinstance(request, Remind):
+            # Raises `TryAgain` if the entity belongs to another host by now.
             self._region.check_placement(self._key, request.epoch)
         answer: object
         try:
             if not self._commits.is_loaded:
                 await self._commits.load()
+                # The horizon of a blank copy is the highest stamp that the record has seen.
                 self._highest_stamp = self._commits.record.blank().horizon
             if isinstance(request, Deliver):
                 answer = await self._deliver(request, sender)
@@ -109,10 +144,12 @@ class Activation(Actor):
         return self._commits.answer(answer)
 
     def _abandon(self) -> None:
+        """Stop, because a commit has failed and the stored record is unknown."""
         self.instance.is_usable = False
         self.stop()
 
     async def _deliver(self, request: Deliver, sender: Address) -> bytes:
+        """Handle a client's message unless it has a receipt; return the packed result or error."""
         before = self._commits.record
         if request.stamp > max(self._highest_stamp, before.horizon):
             self._highest_stamp = request.stamp
@@ -122,7 +159,8 @@ class Activation(Actor):
             outcome, record = await self.instance.run(request.body, sender, headers=request.headers)
         except FAILURES as error:
             outcome, record = self.instance.roll_back(error, is_answer=True), self._commits.record
-        # Without a receipt, a delayed attempt could take effect after this one had none.
+        # A request that has changed nothing needs no receipt, and so no write. But a repeated one
+        # does: an earlier attempt may still be on its way, and must not take effect after this one.
         if record != self._commits.record or request.repeated:
             record = record.with_receipt(request, outcome)
             self._commits.stage(record, len(outcome))
@@ -131,13 +169,16 @@ class Activation(Actor):
     # Reminders and other work that is due -----------------------------------------------------
 
     async def _handle_due(self, remind: Remind) -> bool:
-        """Do the work that is due first; return whether to ask for more."""
+        """Run the earliest reminder or check if it is due; return whether more may be due."""
         await self._commits.flush()
         record = self._commits.record
+        # Work that became due after the region's poll of the store is left to its next poll.
         if record.due_ms is None or record.due_ms > min(self._region.wall_ms(), remind.polled_ms):
             return False
         if record.due_ms != record.check_ms:
-            await self._remind(min(record.reminders, key=record.reminders.__getitem__))
+            # Reminders compare by their first field, the time at which they are due.
+            earliest = min(record.reminders, key=record.reminders.__getitem__)
+            await self._remind(earliest)
         elif record.outbox:
             # The commit starts the couriers, unless they run already.
             self._commits.postpone_check(is_delayed=self._key in self._region.couriers.backlogs)
@@ -147,20 +188,26 @@ class Activation(Actor):
 
     async def _remind(self, name: str) -> None:
         """Handle a reminder, and remove it in the same commit."""
-        before, entity, now_ms = self._commits.record, self.instance.entity, self._region.wall_ms()
+        before = self._commits.record
+        entity = self.instance.entity
+        now_ms = self._region.wall_ms()
         reminder = before.reminders[name]
         # A task may have set or cancelled reminders since the last commit, even this one.
-        rest = dict(before.reminders if entity is None else entity._entity_reminders)
-        if rest.get(name) == reminder and (every_ms := rest.pop(name).every_ms):
-            late_ms = (now_ms - reminder.due_ms) % every_ms
-            rest[name] = reminder._replace(due_ms=now_ms - late_ms + every_ms)
+        remaining = dict(before.reminders if entity is None else entity._entity_reminders)
+        if remaining.get(name) == reminder:
+            del remaining[name]
+            if reminder.every_ms:
+                # A periodic reminder keeps its schedule, and skips the times that it has missed.
+                late_ms = (now_ms - reminder.due_ms) % reminder.every_ms
+                remaining[name] = reminder._replace(due_ms=now_ms - late_ms + reminder.every_ms)
         try:
             _, record = await self.instance.run(
-                reminder.body, None, reminders=rest, seconds=HANDLER_SECONDS
+                reminder.body, None, reminders=remaining, seconds=HANDLER_SECONDS
             )
         except FAILURES as error:
             now_ms, pause_ms = self._region.wall_ms(), HANDLER_SECONDS * 1000
-            if cycle_behind(error):  # at random, or both would meet again
+            if cycle_behind(error):
+                # Entities have waited for each other. With equal pauses they would do so again.
                 pause_ms = self.random("reminder", now_ms).below(_CYCLE_PAUSE_MS)
             error.add_note(f"The reminder {name!r} is repeated in {pause_ms / 1000:g} s.")
             self.instance.roll_back(error, is_answer=False)
@@ -174,8 +221,12 @@ class Activation(Actor):
         if marks := await self._needed_marks():
             self._commits.stage(record._replace(marks=marks))
             self._commits.postpone_check(is_delayed=True)
+        # `removals` batches the calls of the store's `remove`, which is optional.
         elif removals is None:
-            self.logger.warning("is deleted, but its id stays: the store has no method `remove`")
+            self.logger.warning(
+                "is deleted, but its id stays: the store has no method `remove`. Implement it as "
+                "kactors.entities.ManagedStore describes."
+            )
             self._commits.stage(record.blank())
         elif problem := self._region.view.upgrade_problem():
             self.logger.warning("is deleted, but its id stays for now, because %s", problem)
@@ -206,7 +257,8 @@ class Activation(Actor):
     async def _read_outboxes(self, first: str) -> None:
         """Fill the inbox for a sender, and for those whose turns will come soon.
 
-        An entry stays right until it is used, because only its use applies posts of that sender.
+        One call of the store reads all their records. An entry of the inbox cannot become wrong
+        while it waits, because only the turn that removes it applies posts of that sender.
         """
         queued = [message for _, message, _ in islice(self.life.mailbox, _READ_AHEAD)]
         senders = [first, *(one.sender for one in queued if isinstance(one, Collect))]
@@ -217,6 +269,7 @@ class Activation(Actor):
             if isinstance(posts, TryAgain):
                 self._inbox[sender] = Collected(unreadable=posts.reason)
             elif mark is not None and posts_up_to(posts, mark.post):
+                # The sender has not removed the posts up to the mark yet, and must do that first.
                 self._inbox[sender] = Collected(*mark)
             else:
                 self._inbox[sender] = list(posts[:_POSTS_AT_ONCE])
@@ -234,12 +287,15 @@ class Activation(Actor):
         record, rejection = self._commits.record, b""
         try:
             if request.crash and post.id == request.last_attempt_of:
+                # This post has crashed the activation at each attempt, so it is rejected untried.
                 rejection = self._short_failure(request.crash)
             else:
                 _, record = await self.instance.run(post.body, sender, seconds=HANDLER_SECONDS)
         except FAILURES as error:
-            may_pass = isinstance(error, RequestError | EntityFailed | BacklogFull)
-            is_refusal = travels(error) and not may_pass
+            # An error that is declared with `remote_error` ("travels") is the handler's deliberate
+            # refusal, and rejects the post at once. Others do so only at the last attempt.
+            is_transient = isinstance(error, RequestError | EntityFailed | BacklogFull)
+            is_refusal = travels(error) and not is_transient
             rejection = self.instance.roll_back(error, is_answer=is_refusal)
             if not is_refusal and post.id != request.last_attempt_of:
                 return None
@@ -254,11 +310,13 @@ class Activation(Actor):
         return pack(EntityFailed(self._key, problem[:_ERROR_CHARACTERS_MAX]), VALUE_LIMITS)
 
     async def _make_room_for_mark(self) -> None:
+        """Drop the marks that are not needed, if there are many; raise `TryAgain` if still full."""
         record = self._commits.record
         if len(record.marks) >= self._marks_max or record.marks_bytes >= MARKS_BYTES_MAX:
             record = record._replace(marks=await self._needed_marks())
             if record.marks_bytes >= MARKS_BYTES_MAX:
                 raise TryAgain("too many other senders have yet to note what it has applied")
+            # Each search reads the records of all senders, so it must get rarer as they multiply.
             self._marks_max = 2 * len(record.marks) + _NEW_MARKS_MAX
             self._commits.stage(record)
 
@@ -278,12 +336,13 @@ class Activation(Actor):
         settled = posts_up_to(record.outbox.get(receiver, ()), request.post)
         if not settled:
             return True
-        # They go first, because the handler of `Undelivered` may need their room.
+        # Remove them first: the handler of `Undelivered` may need room in the outbox to post again.
         outbox = {**record.outbox, receiver: record.outbox[receiver][len(settled) :]}
         if not outbox[receiver]:
             del outbox[receiver]
         record = record._replace(outbox=outbox)
         if request.error:
+            # The receiver has rejected the last of these posts. Tell the user's entity.
             notice = Undelivered(
                 kind_of(receiver), id_of(receiver), settled[-1].body, request.error
             )
@@ -303,6 +362,7 @@ class Activation(Actor):
         return True
 
     def _report(self, notice: Undelivered, *, is_handled: bool) -> None:
+        """Count and log a rejected post, which the entity has either handled or lost."""
         message, problem = None, "an error that this host cannot read"
         with suppress(WireError):
             message = notice.message

@@ -1,4 +1,21 @@
-"""The client of entities, and its references to them."""
+"""The client through which programs send messages to entities.
+
+An *entity* is an object of the user's with an id and a durable state. Its class is its *kind*, and
+its *key* is ``KIND:ID``. It runs on one of several hosts, and moves if that host fails. A Raft
+group keeps the *view*, the list of these hosts, from which every client computes the same host for
+a key. By default that group also stores the entities.
+
+`EntityClient.ref` returns an `EntityRef`, which offers three ways to pass a message:
+
+* ``request`` waits for the answer.
+* ``send`` makes the request in the background, in order with earlier sends to the same entity.
+* ``post`` is only for entities: it stores the message with the sender's state, so that it survives
+  a crash.
+
+Requests and sends both go through `EntityClient._request`, which records metrics and traces, and
+then `EntityClient._call`, which waits for earlier sends and limits the requests in flight. The
+`Caller` then finds the host, and repeats the request until it has an outcome or the time is up.
+"""
 
 from collections.abc import Iterable
 from functools import cached_property, partial
@@ -22,7 +39,7 @@ from kactors.entities.store import CALL_SECONDS
 from kactors.entities.store_access import list_ids
 from kactors.entities.subscription import Subscription
 from kactors.entities.views import Views
-from kactors.replication.client import ReplicaClient, take_place
+from kactors.replication.client import ReplicaClient, acquire_slot
 from kactors.replication.errors import ReplicaConfigError
 from kactors.replication.values import unpack
 from kactors.runtime import Semaphore, current_time, move_on_at
@@ -30,6 +47,7 @@ from kactors.wire import encode
 
 ResultT = TypeVar("ResultT")
 
+#: The number of requests that a client has in flight; further ones wait for a free slot.
 _REQUESTS_MAX: Final = 1024
 
 
@@ -53,12 +71,13 @@ class EntityClient:
             raise ReplicaConfigError(f"timeout is {timeout}: give more than 0")
         self._owner = owner
         self._timeout = timeout
-        # The built-in store shares this client, and must learn the reason before it is cancelled.
+        # The built-in store makes its calls through `group`, and is cancelled after `CALL_SECONDS`.
+        # The shorter timeout makes such a call fail first, with an error that names the reason.
         group = ReplicaClient(owner, GROUP, members, timeout=CALL_SECONDS - 0.5)
         self._views = Views(owner, group)
         self._caller = Caller(owner, self._views)
         self._sends = Sends(self._caller)
-        self._places = Semaphore(_REQUESTS_MAX)
+        self._slots = Semaphore(_REQUESTS_MAX)
 
     def ref(
         self, kind: type[Entity[Any]] | str, entity_id: str, *, sender: Actor | None = None
@@ -77,7 +96,9 @@ class EntityClient:
     async def ids(
         self, kind: type[Entity[Any]] | str, *, after: str | None = None, limit: int = 1000
     ) -> list[str]:
-        """Return a page of the ids of a kind that have stored something; only the last is short.
+        """Return a page of the ids of those entities of a kind that have stored something.
+
+        Only the last page has fewer than ``limit`` ids.
 
         Args:
             after: the last id of the previous page.
@@ -106,17 +127,27 @@ class EntityClient:
     async def _request(
         self, ref: "EntityRef", message: object, body: bytes, seconds: float, *, is_send: bool
     ) -> Any:
-        """Make a request within the host's observer, and count it."""
-        system, sender, key = self._views.system, ref._sender, ref.key
+        """Make a request, count it in the metrics, and show it to the host's observer, if any.
+
+        An observer is the user's hook for tracing. It can add headers to the request.
+
+        Args:
+            body: ``message`` in encoded form.
+            seconds: the time for all attempts.
+            is_send: whether the request comes from `EntityRef.send`.
+        """
+        system = self._views.system
+        sender = ref._sender
+        key = ref.key
         if system.has_ended:
             raise NotAliveError(f"{system.host.name} has stopped: use a client while its host runs")
-        began, failure = system.now(), None
+        began = system.now()
+        failure = None
         try:
             if system.observation is None:
                 return await self._call(ref, body, seconds, None, is_send=is_send)
-            source = system.address
-            if isinstance(actor := self._owner if sender is None else sender, Actor):
-                source = actor.life.address
+            requester = self._owner if sender is None else sender
+            source = requester.life.address if isinstance(requester, Actor) else system.address
             target = address_of(self._views.placement.owner(key) or "", key)
             exchange = Exchange("client", source, target, message)
             with system.observation.observer(exchange):
@@ -136,24 +167,33 @@ class EntityClient:
         *,
         is_send: bool,
     ) -> Any:
-        sender, places, outcome = ref._sender, self._places, None
+        """Wait until the request may leave, deliver it, and return or raise its outcome."""
+        sender = ref._sender
+        slots = self._slots
+        outcome = None  # the packed result or exception; it stays None if the time is up first
         call = Call(ref.key, self._owner if sender is None else sender, current_time() + seconds)
-        # A turn must not wait for sends, because a cycle through these could not be detected.
-        earlier = None if is_send or TURN.get() is not None else self._sends.end_of(ref.key)
-        if earlier is not None or not places.value:
+        # A request waits for this client's earlier sends to the entity, so that it sees their
+        # effects. Sends are already in order. A request from a handler that keeps its actor busy
+        # (a "turn") must not wait: a deadlock that involves sends could not be detected.
+        earlier = None
+        if not is_send and TURN.get() is None:
+            earlier = self._sends.end_of(ref.key)
+        if earlier is not None or not slots.value:
+            # The error names this reason if the time is up before the first attempt.
             call.problem = "the request has had to wait for earlier ones of this client"
         if earlier is not None:
             with move_on_at(call.deadline):
                 await earlier.wait()
             if not earlier.is_set():
                 raise call.time_is_up(seconds)
-        if sender is not None:  # an entity must not wait for the places of those that wait for it
+        if sender is not None:
+            # An entity needs no slot: all slots may be held by requests that wait for this entity.
             outcome = await self._caller.deliver(call, body, headers, is_send=is_send)
-        elif await take_place(places, call.deadline):
+        elif await acquire_slot(slots, call.deadline):
             try:
                 outcome = await self._caller.deliver(call, body, headers, is_send=is_send)
             finally:
-                places.release()
+                slots.release()
         if outcome is None:
             raise call.time_is_up(seconds)
         result = unpack(outcome, VALUE_LIMITS, strict=False)
@@ -163,7 +203,7 @@ class EntityClient:
 
 
 def caller_of(client: EntityClient) -> Caller:
-    """Return the caller of a client, through which a region also makes its own calls."""
+    """Return a client's `Caller`, for the actor that runs a host's entities (its region)."""
     return client._caller
 
 
@@ -249,6 +289,7 @@ class EntityRef:
             BacklogFull: too many posts of the sender wait already.
             EntityConfigError: no handler of the sender is running.
         """
+        # The draft collects the changes of the running handler, which are committed together.
         draft_of(self._sender, "post").post(self.key, encode(message, VALUE_LIMITS))
 
     def subscribe(

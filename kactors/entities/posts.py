@@ -20,7 +20,7 @@ from kactors.actors.errors import RequestError
 from kactors.entities.messages import Collect, Collected, Settle
 from kactors.entities.record import VALUE_LIMITS, Post
 from kactors.interpreter import classes
-from kactors.replication.client import take_place
+from kactors.replication.client import acquire_slot
 from kactors.replication.errors import ClusterUnavailable
 from kactors.replication.values import unpack
 from kactors.runtime import Semaphore, sleep
@@ -101,7 +101,7 @@ class Couriers:
         self._region = region
         self._caller = caller
         self._running: set[tuple[str, str]] = set()
-        self._places: dict[str, Semaphore] = {}
+        self._slots: dict[str, Semaphore] = {}
 
     def follow(self, sender: str, outbox: dict[str, tuple[Post, ...]]) -> None:
         """Take note of an entity's committed outbox, and start the couriers that it needs."""
@@ -142,7 +142,7 @@ class Couriers:
         except RequestError as error:
             return _Failure(first.id, is_receivers=True, crash=str(error))
         if collected.unreadable:
-            await sleep(HANDLER_SECONDS)  # without a place, which other senders may need
+            await sleep(HANDLER_SECONDS)  # without a slot, which other senders may need
             raise ClusterUnavailable(collected.unreadable)
         unsettled = _Failure(collected.post, is_receivers=False)
         settle = partial(Settle, receiver, collected.post, collected.error, unsettled == final)
@@ -155,11 +155,11 @@ class Couriers:
     async def _collect(self, sender: str, receiver: str, final: _Failure | None) -> Collected:
         last_attempt_of, crash = (None, "") if final is None else (final.post, final.crash)
         collect = partial(Collect, sender, last_attempt_of, crash)
-        places = self._places.setdefault(receiver, Semaphore(_COLLECTS_MAX))
-        await take_place(places, inf)
+        slots = self._slots.setdefault(receiver, Semaphore(_COLLECTS_MAX))
+        await acquire_slot(slots, inf)
         try:
             return await self._caller.repeat(receiver, collect, _CALL_SECONDS, raises_crash=True)
         finally:
-            places.release()
-            if places.value == _COLLECTS_MAX:
-                self._places.pop(receiver, None)
+            slots.release()
+            if slots.value == _COLLECTS_MAX:
+                self._slots.pop(receiver, None)

@@ -14,6 +14,7 @@ Users need `Replica`, `ReplicaClient` and the errors. The modules, in the order 
 The remaining modules connect a Raft core to a disk and a network, for `Replica` and for etcd:
 
 * `driver` is the loop that writes, sends and applies, with `applier`, `reads` and `peer_batcher`;
+* `driver_interface` has the callbacks and errors that the driver needs from its owner;
 * `storage`, `log_records` and `snapshots` keep the log and the snapshots;
 * `membership` decides when a change of members is safe.
 """

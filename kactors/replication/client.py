@@ -1,4 +1,19 @@
-"""The client of a replicated state machine: finds the leader, and repeats requests safely."""
+"""The client of a replicated state machine: finds the leader, and repeats requests safely.
+
+The user's state machine runs as a `kactors.replication.Replica` actor on each of several hosts.
+These *members* form a Raft *group*. A *command* changes the state and goes through the leader's
+log; a *query* only reads it.
+
+One use of a method of `ReplicaClient` is a *call*, which has one deadline and consists of
+*attempts*. Each attempt goes to one replica. If that cannot serve it, it answers with a `Redirect`,
+which may name the leader; otherwise the client tries the next host. A call is *in doubt* once an
+attempt to change something may have been executed without an answer. This decides the error at the
+deadline: `OutcomeUnknown` if it is in doubt, and `ClusterUnavailable` if nothing has changed.
+
+Repeating a command is safe because of *sessions* (Ongaro's thesis, 6.3). The client opens one with
+its first command, and numbers its commands. The replicas remember the result for each number, and
+return it for a repetition. They keep a limited number of sessions, so one can expire.
+"""
 
 from collections.abc import Iterable, Sequence
 from typing import Any, Final, TypeVar, overload
@@ -40,12 +55,14 @@ from kactors.transport.envelope import Address
 ResultT = TypeVar("ResultT")
 AnswerT = TypeVar("AnswerT", bound=Result | Group)
 
+#: The pause between two attempts, and between two polls of the members.
 _PAUSE_SECONDS: Final = 0.05
-#: An attempt that is cancelled sooner says nothing about its replica.
+#: If an attempt is cancelled after this time without an answer, its replica may be down.
 _SILENCE_SECONDS: Final = 0.02
 #: The time for which a host that is about to exit is left out.
 _AVOID_SECONDS: Final = 3.0
-#: The calls in flight. More would only wait at the leader, time out there, and be sent again.
+#: The limits of the calls in flight, for small and for large commands and queries. More would only
+#: wait at the leader, time out there, and be sent again.
 _SMALL_CALLS_MAX: Final = 256
 _LARGE_CALLS_MAX: Final = 8
 _SMALL_BYTES_MAX: Final = 16 << 10
@@ -53,7 +70,14 @@ _SMALL_BYTES_MAX: Final = 16 << 10
 
 @attrs.define
 class _Session:
-    """The client's side of a session; ``waiting`` has the numbers of its unanswered commands."""
+    """The client's side of a session.
+
+    Attributes:
+        id: the ID that the group has given it.
+        group: the ID of that group. A group that was founded anew refuses the session.
+        issued: the number of commands so far, which is the sequence number of the next one.
+        waiting: the sequence numbers of the unanswered commands, as a set in ascending order.
+    """
 
     id: int
     group: int
@@ -110,16 +134,18 @@ class ReplicaClient:
             )
         self._requester = HostRequester(requester) if isinstance(requester, System) else requester
         self._owner = requester
-        self._book = AddressBook()
+        self._address_book = AddressBook()
         self._name = name
         self._hosts = host_names(members)
+        #: The host for the next attempt, which all calls share; usually the leader.
         self._target = self._hosts[0]
         self._avoided_until: dict[str, float] = {}
         self._timeout = timeout
         self._attempt_seconds = attempt_seconds
         self._session: _Session | None = None
-        self._opening = Lock()
-        self._small, self._large = Semaphore(_SMALL_CALLS_MAX), Semaphore(_LARGE_CALLS_MAX)
+        self._opening_lock = Lock()
+        self._small_slots = Semaphore(_SMALL_CALLS_MAX)
+        self._large_slots = Semaphore(_LARGE_CALLS_MAX)
 
     @overload
     async def apply(
@@ -159,23 +185,27 @@ class ReplicaClient:
                 was not sent.
         """
         data = pack(command, COMMAND_LIMITS)
-        call = self._begin(timeout)
-        places = await self._take_place(data, call)
+        call = self._new_call(timeout)
+        slots = await self._wait_for_slot(data, call)
         try:
             return await self._submit(data, call)
         finally:
-            places.release()
+            slots.release()
 
     async def _submit(self, data: bytes, call: _Call) -> Any:
+        """Send a packed command; repeat it in a new session if the old one has expired."""
         while True:
             session = await self._open_session(call)
-            sequence, session.issued = session.issued, session.issued + 1
+            sequence = session.issued
+            session.issued += 1
             session.waiting[sequence] = None
-            request = Submit(session.id, sequence, next(iter(session.waiting)), data, session.group)
+            # The replicas may forget the results of all commands before the oldest unanswered one.
+            oldest = next(iter(session.waiting))
+            request = Submit(session.id, sequence, oldest, data, session.group)
             try:
                 return _value_of(await self._request(request, call, writes=True))
             except SessionExpired as expired:
-                if self._session is session:
+                if self._session is session:  # unless another task has opened a new one
                     self._session = None
                 if call.in_doubt:
                     raise OutcomeUnknown(
@@ -209,12 +239,12 @@ class ReplicaClient:
             WireError: the query cannot be encoded, or is larger than 1 MiB.
         """
         data = pack(query, COMMAND_LIMITS)
-        call = self._begin(timeout)
-        places = await self._take_place(data, call)
+        call = self._new_call(timeout)
+        slots = await self._wait_for_slot(data, call)
         try:
             return _value_of(await self._request(Query(data), call))
         finally:
-            places.release()
+            slots.release()
 
     async def members(self, *, timeout: float | None = None) -> tuple[GroupMember, ...]:
         """Return the present members of the group.
@@ -222,7 +252,7 @@ class ReplicaClient:
         Raises:
             ClusterUnavailable: no replica has answered in time.
         """
-        return (await self._request(ListMembers(), self._begin(timeout))).members
+        return (await self._request(ListMembers(), self._new_call(timeout))).members
 
     async def add_member(
         self, host: str, address: str | None = None, *, timeout: float | None = None
@@ -242,14 +272,15 @@ class ReplicaClient:
             OutcomeUnknown: the time is up. If the host was added, it gets its vote when it has
                 caught up, and it counts in no majority until then.
         """
-        host_names([host])
-        call = self._begin(timeout)
+        host_names([host])  # raises an error if the name is invalid
+        call = self._new_call(timeout)
         group = await self._request(AddMember(host, address), call, writes=True)
         if address and (host, address) not in addresses_of(group):
             raise OutcomeUnknown(
                 f"{host} is a member, but the leader runs a release of kactors that keeps no "
                 "addresses: upgrade all replicas, and call add_member again"
             )
+        # The host is a member, so a timeout from here on must not say that nothing was changed.
         call.in_doubt = True
         while not any(member.host == host and member.votes for member in group.members):
             call.problems = {host: "it was added, but has not caught up; is its replica deployed?"}
@@ -263,7 +294,7 @@ class ReplicaClient:
             MembershipRefused: the host is no member, or the others would have no majority.
             ClusterUnavailable, OutcomeUnknown: the time is up.
         """
-        call = self._begin(timeout)
+        call = self._new_call(timeout)
         members = (await self._request(ListMembers(), call)).members
         ids = {member.host: member.id for member in members}
         if host not in ids:
@@ -272,30 +303,33 @@ class ReplicaClient:
         await self._request(RemoveMember(ids[host]), call, writes=True)
 
     def avoid(self, host: str) -> None:
-        """For three seconds, ask a host that is about to exit only if it leads, or none is left."""
+        """Avoid a host that is about to exit, for three seconds.
+
+        In that time it is asked only if it is named as the leader, or if all hosts are avoided.
+        """
         self._avoided_until[host] = current_time() + _AVOID_SECONDS
         if self._target == host:
             self._target = self._host_after(host)
 
-    def _begin(self, timeout: float | None) -> _Call:
+    def _new_call(self, timeout: float | None) -> _Call:
         seconds = self._timeout if timeout is None else timeout
         return _Call(seconds, current_time() + seconds)
 
-    async def _take_place(self, data: bytes, call: _Call) -> Semaphore:
+    async def _wait_for_slot(self, data: bytes, call: _Call) -> Semaphore:
         """Wait until a call may be sent; return the semaphore that it must release."""
-        places = self._small if len(data) <= _SMALL_BYTES_MAX else self._large
-        if not places.value:
+        slots = self._small_slots if len(data) <= _SMALL_BYTES_MAX else self._large_slots
+        if not slots.value:
             call.problems["this client"] = "the call has had to wait for earlier ones"
-        if not await take_place(places, call.deadline):
+        if not await acquire_slot(slots, call.deadline):
             raise self._time_is_up(call)
-        return places
+        return slots
 
     async def _open_session(self, call: _Call) -> _Session:
         """Return the client's session, which the first command opens for all."""
         if self._session is not None:
             return self._session
         with move_on_at(call.deadline):
-            async with self._opening:
+            async with self._opening_lock:
                 if self._session is None:
                     opened = await self._request(OpenSession(), call)
                     self._session = _Session(_value_of(opened), opened.group)
@@ -305,7 +339,11 @@ class ReplicaClient:
     async def _request(
         self, request: Request[AnswerT], call: _Call, *, writes: bool = False
     ) -> AnswerT:
-        """Send a request to one replica after the other, until one of them executes it."""
+        """Send a request to one replica after the other, until one of them executes it.
+
+        Args:
+            writes: whether a lost answer to this request puts the call in doubt.
+        """
         attempts = 0
         while (remaining := call.deadline - current_time()) > 0:
             host, began = self._target, current_time()
@@ -321,60 +359,72 @@ class ReplicaClient:
                 leader = redirect.leader
                 # A replica that lags may list earlier members, so no host is forgotten here.
                 self._hosts = tuple(dict.fromkeys((*self._hosts, *redirect.hosts)))
-                self._learn(redirect.addresses)
+                self._learn_addresses(redirect.addresses)
             except CommandFailed as refusal:
+                # This leader cannot decode the command, but an earlier one may have accepted it.
                 if not call.in_doubt:
                     raise
                 raise OutcomeUnknown(f"{refusal}. Another leader may have it.") from refusal
             except (RequestError, LeadershipLost) as error:
                 call.problems[host] = str(error)
-                call.in_doubt |= writes and not isinstance(error, NOT_EXECUTED)
+                if writes and not isinstance(error, NOT_EXECUTED):
+                    call.in_doubt = True
                 if isinstance(error, NotRunningError) and error.state == HOST_SHUTTING_DOWN:
                     self.avoid(host)
             except cancelled_class():
-                # Or callers that give up before an attempt does would ask a dead replica for ever.
+                # Move on to the next host. Otherwise a caller that always cancels before the
+                # attempt times out would ask the same dead replica for ever.
                 if self._target == host and current_time() - began > _SILENCE_SECONDS:
                     self._target = self._host_after(host)
                 raise
             else:
                 self._hosts = _hosts_in(answer)
-                self._learn(addresses_of(answer) if isinstance(answer, Group) else answer.addresses)
+                self._learn_addresses(
+                    addresses_of(answer) if isinstance(answer, Group) else answer.addresses
+                )
                 return answer
             if self._target == host:  # unless another task has moved on already
                 self._target = leader or self._host_after(host)
             attempts += 1
-            if attempts > 1:
+            if attempts > 1:  # the first retry goes at once, as it usually follows a redirect
                 await sleep(_PAUSE_SECONDS)
         raise self._time_is_up(call)
 
-    def _learn(self, addresses: Sequence[tuple[str, str]]) -> None:
+    def _learn_addresses(self, addresses: Sequence[tuple[str, str]]) -> None:
+        """Tell the host's transport the network addresses that a replica has reported."""
         owner = self._owner
         if addresses and isinstance(owner, Actor | System):
-            self._book.learn(owner.life.system if isinstance(owner, Actor) else owner, addresses)
+            self._address_book.learn(
+                owner.life.system if isinstance(owner, Actor) else owner, addresses
+            )
 
     def _host_after(self, host: str) -> str:
+        """Return the next host in round-robin order, skipping those that are avoided."""
         position = self._hosts.index(host) + 1 if host in self._hosts else 0
         order = self._hosts[position:] + self._hosts[:position]
-        # If all are avoided, as in a quick rolling restart, the first to exit is back first.
+        # Hosts that are not avoided tie at `now`, so the first of them wins. If all are avoided, as
+        # in a quick rolling restart, the one that has exited first is likely to be back first.
         now = current_time()
         return min(order, key=lambda one: max(now, self._avoided_until.get(one, now)))
 
     def _time_is_up(self, call: _Call) -> OutcomeUnknown | ClusterUnavailable:
+        """Return the error for a call whose deadline has passed."""
         problems = "; ".join(f"{host}: {text}" for host, text in sorted(call.problems.items()))
         text = f"no result from the replicas of {self._name!r} within {call.timeout:g} s"
-        text += f" ({problems})" if problems else ""
+        if problems:
+            text += f" ({problems})"
         if call.in_doubt:
             return OutcomeUnknown(f"{text}. The request may still take effect.")
         return ClusterUnavailable(f"{text}. Nothing was changed.")
 
 
-async def take_place(places: Semaphore, deadline: float) -> bool:
-    """Acquire a semaphore, without a checkpoint if it is free; return False at the deadline."""
-    if places.value:
-        places.acquire_nowait()
+async def acquire_slot(slots: Semaphore, deadline: float) -> bool:
+    """Acquire a semaphore, without a task switch if it is free; return False at the deadline."""
+    if slots.value:
+        slots.acquire_nowait()
         return True
     with move_on_at(deadline):
-        await places.acquire()
+        await slots.acquire()
         return True
     return False
 
@@ -386,6 +436,7 @@ def _hosts_in(answer: Result | Group) -> tuple[str, ...]:
 
 
 def _value_of(result: Result) -> Any:
+    """Return the state machine's result, or raise its exception."""
     value = unpack(result.value, RESULT_LIMITS, strict=False)
     if isinstance(value, Exception):
         raise value

@@ -1,31 +1,36 @@
 """The driver of a Raft core: connects it to the disk, the network and the state machine.
 
-Theory of operation
-===================
+The *core* (`kactors.raft.core.Raft`) is the algorithm of one *member* of a Raft group, without I/O.
+It takes events, and returns the resulting work as a `Ready`: messages to send, data to write and
+entries to apply, in the order that `kactors.raft.ready` prescribes. The driver does that work. Both
+kactors' etcd and the replicas of users' state machines use it, through
+`kactors.replication.driver_interface`. To *sync* is to wait until writes are durable (fsync).
 
-Each event enters the core synchronously, in the task that brings it. A *turn* follows: at once for
-ticks and for messages of other members; for proposals and reads in a task of its own, the *pump*,
-once for all that arrived together. A turn passes the proposals to the core in one call, takes every
-`Ready`, sends the messages that need no sync, applies committed entries, and queues the rest for a
-second task, the *writer*. The writer makes everything in its queue durable with one sync, reports
-that to the core, and sends the messages that had to wait for it. So while the disk syncs, messages
-are handled and followers work; entries that arrive meanwhile share the next sync. A third task
-reads snapshots for members that are behind.
+Each event enters the core synchronously, in the task that brings it. A *turn* (`Driver._turn`) then
+does all the work that needs no waiting. It passes new proposals and reads to the core, takes every
+`Ready`, sends the messages that need no sync, applies committed entries, and queues the writes.
+`Driver.run` has five tasks:
 
-If the disk syncs at once, a single entry gains nothing from the writer: no other entry would share
-its sync, and switching tasks costs time. So the turn itself makes it durable. Whether an entry will
-stay single is predicted from the latest writes.
+* The *clock* ticks the core, and runs a turn after each tick.
+* The *pump* runs a turn when it is woken, so that proposals and reads that arrive together share
+  one. Messages of other members usually get their turn at once.
+* The *writer* makes everything in the queue durable with one sync, reports that to the core, and
+  sends the messages that had to wait for it. Entries that arrive meanwhile share the next sync.
+* The *chunk reader* reads pieces of the snapshot for members that are far behind.
+* The *batcher* sends the messages that `PeerBatcher` has held back in order to combine them.
 
-A failure of the disk, or of anything else here, ends all of them: the member stops rather than
+There is a fast path for light load. If the latest writes had a single entry each, the next entry
+will probably have no other to share its sync with, and switching tasks only costs time. So its turn
+runs at once, and syncs the entry itself if the disk is fast.
+
+A failure of the disk, or of anything else here, ends all tasks: the member stops rather than
 acknowledge entries that it may lose. A disk that does not respond is no failure yet, but its member
 should not lead: see `Driver.disk_hangs`.
-
-The order of the steps is that of `kactors.raft.ready`.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Generic
 
 from kactors.interpreter import classes
 from kactors.raft.configuration import ConfChange
@@ -36,6 +41,7 @@ from kactors.raft.progress import ProgressState
 from kactors.raft.ready import ChunkRequest, Ready
 from kactors.raft.role import Role
 from kactors.replication.applier import Applier, PendingProposal, Proposer, ResultT, StoreT
+from kactors.replication.driver_interface import DriverCallbacks, DriverErrors, ErrorT
 from kactors.replication.membership import is_active
 from kactors.replication.peer_batcher import PeerBatcher
 from kactors.replication.reads import Reader, Reads
@@ -46,61 +52,30 @@ from kactors.runtime.errors import ClosedResourceError
 from kactors.storage.errors import WalBrokenError
 from kactors.wire import maker
 
-ErrorT = TypeVar("ErrorT", bound=Exception)
-
-#: Entries that are applied before other tasks have their turn.
+#: After applying so many entries, a turn ends so that other tasks can run.
 _APPLIED_PER_TURN = 2000
 #: After this many single-entry writes, the next is expected to be a single entry, too.
-_ALONE_WRITES: Final = 4
-#: An entry that arrives so soon after a turn with a write was waiting before: it was not single.
-_COMPANY_SECONDS: Final = 0.0001
-#: A probe with so many entries is worth a switch of tasks to send it only once.
+_SINGLE_WRITES: Final = 4
+#: An entry that arrives so soon after a write on the fast path was waiting during that write.
+_CONCURRENT_SECONDS: Final = 0.0001
+#: A probe is an append by which a leader finds out where a member's log ends. One with so many
+#: entries is worth a switch of tasks to send it only once.
 _LONG_PROBE_ENTRIES: Final = 16
 #: A proposal that comes so soon after another waits for those that follow it, and goes with them;
 #: one that comes alone goes at once, which spares a switch of tasks.
 BURST_SECONDS: Final = 0.0002
 
 
-class DriverCallbacks(Protocol):
-    """The callbacks of a driver to its member, which must not wait."""
-
-    def send_to_member(self, member: int, messages: Sequence[Message]) -> None:
-        """Send messages to another member."""
-
-    def role_changed(self) -> None:
-        """Called when this member's role or its leader has changed."""
-
-    def applied(self) -> None:
-        """Called after entries or a snapshot were applied, or a snapshot could not be read."""
-
-    def ticked(self) -> None:
-        """Called at each tick of the Raft clock."""
-
-
-@classes.frozen
-class DriverErrors(Generic[ErrorT]):
-    """The errors with which a driver refuses requests, in the terms of its state machine's clients.
-
-    Attributes:
-        not_leader: the request was not executed; called with the leader's ID, or None without one.
-        overloaded: the request was not executed, because too many entries are uncommitted.
-        leader_changed: the entry may or may not be committed by another leader.
-    """
-
-    not_leader: Callable[[int | None], ErrorT]
-    overloaded: Callable[[], ErrorT]
-    leader_changed: Callable[[], ErrorT]
-
-
 @classes.frozen(weakref_slot=False)
 class _Proposal:
-    """A proposed log entry."""
+    """A proposed log entry that has not been passed to the core yet; see `Driver.submit`."""
 
     data: bytes
     entered: object
     proposer: Proposer
 
 
+# Faster constructors, which take all fields by position; these run for each proposal.
 _make_pending: Final = maker(PendingProposal)
 _make_proposal: Final = maker(_Proposal)
 
@@ -129,24 +104,32 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         self.storage = storage
         self.applier = applier
         self.reads = Reads(raft, retry_ticks=raft.config.election_ticks)
-        self._around = callbacks
+        self._callbacks = callbacks
         self._errors = errors
         self.tick_seconds = tick_seconds
         self._proposals: list[_Proposal] = []
+        #: The writer's queue, in the order of the core.
         self._unwritten: list[Ready] = []
         self._writing = False
-        self._writing_since = 0  # by the Raft clock; it has a meaning while something is written
-        self._alone_writes = 0  # of one entry, without one of several in between
-        self._chunks: dict[ChunkRequest, None] = {}  # asked for again, they are read once
+        #: The tick at which the writer began its present write.
+        self._writing_since = 0
+        #: The number of the writer's latest writes in a row that had at most one entry.
+        self._single_writes = 0
+        #: The chunk reader's queue; an ordered set, so that a repeated request is read only once.
+        self._chunks: dict[ChunkRequest, None] = {}
         self._batcher = PeerBatcher(callbacks.send_to_member)
         self._pump = Wakeup()
         self._writer = Wakeup()
         self._chunk_reader = Wakeup()
-        self._led_until = self._led_term = 0
+        #: The last tick at which this member led, or had no proposal waiting.
+        self._led_until = 0
+        #: The last term in which this member has led.
+        self._led_term = 0
+        #: The times of the last proposal and of the last write on the fast path.
         self._submitted_at = self._wrote_at = -BURST_SECONDS
         self._closing = False
 
-    # Calls of the member ----------------------------------------------------------------------
+    # Methods for the owner --------------------------------------------------------------------
 
     def leads(self) -> bool:
         """True if this member believes that it is the leader."""
@@ -179,7 +162,9 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         ]
         if not (self.leads() and voters):
             return False
-        voters = [voter for voter in voters if is_active(raft, voter)] or voters
+        active = [voter for voter in voters if is_active(raft, voter)]
+        if active:
+            voters = active
         raft.transfer_leadership(max(voters, key=lambda voter: raft.progress[voter].match_index))
         self.wake()
         return True
@@ -194,20 +179,21 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         for message in messages:
             self.raft.step(message, sender)
         if gets_long_probes:
-            # A member that is back answers all that the transport has kept for it. The answers
-            # share a turn, because each turn would send it another probe of up to 1 MiB.
+            # A member that reconnects answers all the messages that were queued for it. Let the
+            # answers share a turn, because each turn would send it another probe of up to 1 MiB.
             self._pump.set()
         else:
             self._turn()
 
     def _gets_long_probes(self, member: int) -> bool:
+        """Return whether this leader is probing a member that lacks many entries."""
         progress = self.raft.progress.get(member)
         if progress is None or progress.state is not ProgressState.PROBE:
             return False
         return self.raft.log.last_index - progress.next_index >= _LONG_PROBE_ENTRIES
 
     def wake(self) -> None:
-        """Process the results of an event that was passed to the core."""
+        """Schedule a turn, after the owner has passed an event to the core itself."""
         self._pump.set()
 
     async def propose(self, data: bytes, entered: object) -> ResultT:
@@ -239,7 +225,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         if not self.leads():
             raise self.not_leader()
         self._proposals.append(_make_proposal(data, entered, proposer))
-        if self._alone_writes < _ALONE_WRITES:
+        if self._single_writes < _SINGLE_WRITES:
             self._pump.set()  # further proposals are expected, and share one append
             return
         if current_time() - self._submitted_at < BURST_SECONDS:
@@ -256,7 +242,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
             Exception: one of `DriverErrors`.
         """
         pending: Waiter[ResultT | None] = waiter()
-        self._give_up_on_cut_proposals()
+        self._fail_overwritten_proposals()
         try:
             index = self.raft.propose_conf_change(change)
         except ProposalDropped as dropped:
@@ -282,6 +268,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         self._pump.set()
 
     def _unwrap_outcome(self, outcome: ResultT | None) -> ResultT:
+        """Return the result that a proposer was woken with, or raise its error."""
         if outcome is None:
             # Another leader's entry is committed in its place: it never will be.
             raise self.not_leader()
@@ -308,13 +295,13 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
             nursery.start_soon(self._run_writer)
             nursery.start_soon(self._run_chunk_reader)
             nursery.start_soon(self._run_clock)
-            # A task's name decides its order among simultaneous ones, so another name changes all
-            # runs.
+            # In a simulation, a task's name decides its order among simultaneous ones. This name
+            # must stay, or recorded runs could not be repeated.
             nursery.start_soon(self._batcher.run, name="PeerMail.run")
 
     @contextmanager
     def until_closed(self) -> Iterator[None]:
-        """End a block without an error if `close` takes its files away."""
+        """Suppress the errors that a block gets because `close` has closed the files."""
         try:
             yield
         except (ClosedResourceError, WalBrokenError):
@@ -339,11 +326,11 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
                     break
                 due += self.tick_seconds
             self.reads.tick()
-            self._give_up_on_old_proposals()
-            self._around.ticked()
+            self._fail_old_proposals()
+            self._callbacks.ticked()
             self._turn()
 
-    def _give_up_on_old_proposals(self) -> None:
+    def _fail_old_proposals(self) -> None:
         """Fail pending proposals after two election timeouts without being the leader."""
         raft = self.raft
         if self.leads() or not self.applier.pending:
@@ -351,7 +338,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         elif raft.now - self._led_until >= 2 * raft.config.election_ticks:
             self.applier.fail_pending(self._errors.leader_changed())
 
-    def _give_up_on_cut_proposals(self) -> None:
+    def _fail_overwritten_proposals(self) -> None:
         """Fail the proposals of an earlier term that the log of this new leader no longer has."""
         # New proposals would take their indexes, and their proposers would wait forever.
         raft = self.raft
@@ -368,10 +355,10 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         """Process all events that have arrived, without waiting."""
         raft, reads = self.raft, self.reads
         if raft.term != self._led_term:
-            self._give_up_on_cut_proposals()
+            self._fail_overwritten_proposals()
         if self._proposals:
             self._propose()
-        if reads.new:
+        if reads.new:  # reads for which the core has not been asked yet
             reads.ask()
         applied = 0
         while applied < _APPLIED_PER_TURN and (ready := raft.ready()) is not None:
@@ -387,10 +374,10 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
             applied += len(ready.committed)
             if not (durable or raft.log.has_committed):
                 break  # nothing has changed in the core, so it has no further `Ready`
-        if reads.answers:
+        if reads.answers:  # reads that only wait for their index to be applied
             reads.release(raft.log.applied_index)
         if applied:
-            self._around.applied()
+            self._callbacks.applied()
         if applied >= _APPLIED_PER_TURN:
             self._pump.set()  # there may be more, after other tasks have had their turn
         if self._batcher.leaving:
@@ -406,6 +393,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
                 proposal.proposer.wake(self._error_for_dropped(dropped))
             return
         assert last is not None, "a core that does not forward proposals appends them"
+        # The entries have consecutive indexes up to `last`. The applier wakes their proposers.
         pending, term = self.applier.pending, self.raft.term
         for index, proposal in enumerate(proposals, last - len(proposals) + 1):
             pending[index] = _make_pending(term, proposal.entered, proposal.proposer)
@@ -423,6 +411,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
             if ready.must_sync or ready.chunks or self._writing or self._unwritten:
                 self._unwritten.append(ready)
             else:
+                # At most the commit index has changed, which can be written later.
                 self.storage.note(ready)
                 self.raft.persisted(ready.number)
                 self._batcher.put(ready.messages)
@@ -439,21 +428,21 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         if (
             len(queued) == 1
             and not (self._writing or self._closing)
-            and self._alone_writes >= _ALONE_WRITES
+            and self._single_writes >= _SINGLE_WRITES
             and len(queued[0].entries) == 1
         ):
-            # An entry that arrived during the last sync only looks single. Without this, ten writes
-            # in flight were synced one by one, at a quarter of the rate.
-            if current_time() - self._wrote_at < _COMPANY_SECONDS:
-                self._alone_writes = 0
-            elif self._write_alone(queued[0]):
+            # A sync on the fast path blocks the process, so concurrent entries arrive one by one
+            # and look single. Leave the fast path then, or each would get a sync of its own.
+            if current_time() - self._wrote_at < _CONCURRENT_SECONDS:
+                self._single_writes = 0
+            elif self._write_single(queued[0]):
                 return True
         self._writer.set()
         return False
 
-    def _write_alone(self, ready: Ready) -> bool:
+    def _write_single(self, ready: Ready) -> bool:
         """Write the only queued `Ready` if the disk can sync immediately; return whether it did."""
-        if not self.storage.wal.quick(0):
+        if not self.storage.wal.quick(0):  # the write-ahead log is busy, or the disk is slow
             return False
         # Sent before the sync, which blocks this process, so that followers write meanwhile.
         self._batcher.flush()
@@ -467,7 +456,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         return True
 
     def _follow_up(self, ready: Ready) -> None:
-        """Apply entries and answer reads after a `Ready` was written."""
+        """Apply the committed entries of a `Ready`, and pass on its reads and its new role."""
         if ready.committed:
             self.applier.apply(ready.committed)
             self.raft.applied(ready.committed[-1].index)
@@ -476,7 +465,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         for context in ready.reads_dropped:
             self.reads.dropped(context)
         if ready.soft_state is not None:
-            self._around.role_changed()
+            self._callbacks.role_changed()
 
     async def _run_writer(self) -> None:
         with self.until_closed():
@@ -487,8 +476,12 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
                     self._writing, self._writing_since = True, self.raft.now
                     installed = await self.storage.write(batch)
                     self._writing = False
-                    alone = sum([len(ready.entries) for ready in batch]) <= 1
-                    self._alone_writes = self._alone_writes + 1 if alone else 0
+                    if sum([len(ready.entries) for ready in batch]) <= 1:
+                        self._single_writes += 1
+                    else:
+                        self._single_writes = 0
+                    # `installed` has the leader's snapshots that this batch has completed. The core
+                    # must hear that they are durable before it hears that they are applied.
                     for installation in installed:
                         self._install(installation)
                     self.raft.persisted(batch[-1].number)
@@ -497,7 +490,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
                     for ready in batch:
                         self._batcher.put(ready.messages)
                     if installed:
-                        self._around.applied()
+                        self._callbacks.applied()
                     self._turn()
 
     def _install(self, installation: Installed[Any]) -> None:
@@ -512,7 +505,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
             while self._chunks:
                 request = next(iter(self._chunks))
                 del self._chunks[request]
-                # For a slow member, requests piled up faster than the disk read them.
+                # Requests can pile up faster than the disk reads, so skip the outdated ones.
                 if not self.raft.wants_chunk(request):
                     continue
                 data = await self.storage.read_snapshot(
@@ -520,7 +513,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
                 )
                 if data is None:
                     self.raft.chunk_unavailable(request)
-                    self._around.applied()  # a new snapshot may be due
+                    self._callbacks.applied()  # a new snapshot may be due
                 else:
                     self.raft.send_chunk(request, data)
                 self._pump.set()

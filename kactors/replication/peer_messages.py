@@ -1,9 +1,14 @@
 """The messages between the replicas of a group, which clients need not load."""
 
+from typing import Final
+
 from kactors.actors.request import Request
 from kactors.raft.messages import Message
 from kactors.replication.fingerprint import Fingerprint
 from kactors.wire import message
+
+#: The value of `Founding.disk` once the disk has a log. The number of an empty disk is never 0.
+STARTED: Final = 0
 
 
 @message("replication.raft_messages")
@@ -51,7 +56,7 @@ class Founding:
 
     Attributes:
         hosts: the members with which the replica was configured.
-        disk: a random number that identifies its empty disk; 0 once the disk has a log.
+        disk: a random number that identifies its empty disk; `STARTED` once the disk has a log.
         founders: the numbers of the disks with which it has founded the group, in the order of
             ``hosts``; empty if it has not founded it.
     """
@@ -59,6 +64,11 @@ class Founding:
     hosts: tuple[str, ...]
     disk: int
     founders: tuple[int, ...] = ()
+
+    @property
+    def is_starting(self) -> bool:
+        """True until the replica has founded or joined a group, and so has a log."""
+        return self.disk != STARTED
 
 
 @message("replication.ask_founding")

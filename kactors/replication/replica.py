@@ -1,4 +1,27 @@
-"""One replica of a user's state machine, as an actor."""
+"""One replica of a user's state machine, as an actor.
+
+The user writes a class with ``apply``, ``snapshot`` and ``restore``, and deploys a `Replica` of it
+on several hosts. These *members* form a Raft *group*, and apply the same commands in the same
+order. This module handles the messages of clients and other members, and connects these parts:
+
+* `Startup` opens the disk. If that is empty, it *founds* a new group with the other first members,
+  or joins the existing one. The *head* of the storage has the IDs of the group and of this member.
+* `Raft` is the algorithm, without I/O. The `Driver` runs it with the disk and a clock, and calls
+  back the replica, for example to send messages.
+* `ReplicatedState` wraps the user's state machine. It also has the members' hosts, and the clients'
+  *sessions*, by which a repeated command is recognized and applied only once.
+* `Snapshotter` saves the state from time to time, so that the log can be cut.
+* A `Comparer` detects a state that differs from the other replicas'. While it has an *objection*,
+  the replica refuses clients.
+
+A request that this replica cannot serve is refused with a `Redirect`, which tells the client to try
+again, at the leader if that is known. A new member is a *learner*, without a vote, until it has
+caught up.
+
+The actor framework calls methods marked ``@handles`` for one-way messages and ``@serves`` for
+requests, by the type of their argument. It restarts an actor that raises an exception, except for
+`GaveUpError`. A host is either real ("live") or part of a simulation (`SimulatedHost`).
+"""
 
 import errno
 from collections.abc import Callable, Iterable, Sequence
@@ -17,7 +40,8 @@ from kactors.raft.messages import Heartbeat, Message
 from kactors.replication.addresses import AddressBook, set_address
 from kactors.replication.comparison import Comparison
 from kactors.replication.config import ELECTION_TICKS, ReplicaConfig, host_names
-from kactors.replication.driver import Driver, DriverErrors
+from kactors.replication.driver import Driver
+from kactors.replication.driver_interface import DriverErrors
 from kactors.replication.errors import (
     CommandFailed,
     LeadershipLost,
@@ -65,15 +89,19 @@ from kactors.transport.errors import EndpointError
 from kactors.wire import WireError, encode, evolve
 
 MachineT = TypeVar("MachineT", bound=StateMachine)
+#: The parameters are the state, the result of an entry, and the errors that refuse a request.
 _Driver = Driver[ReplicatedState, bytes | SessionExpired, Redirect | LeadershipLost]
 
 #: A later member's ID is this plus the index of the entry that adds it, so no ID is used twice.
-_ADDED_IDS: Final = 1000
+_ADDED_ID_BASE: Final = 1000
+#: The size of the entries that a leader sends to one member without an acknowledgement.
 _INFLIGHT_BYTES_MAX: Final = 8 << 20
+#: The time for closing the log after a failure; the disk may not respond.
 _CLOSE_SECONDS: Final = 1.0
+#: The interval at which a removal looks whether enough members have answered.
 _POLL_SECONDS: Final = 0.05
 #: Errors of the disk that need an operator, unlike a lack of space.
-_LASTING: Final = (
+_PERMANENT_ERRNOS: Final = (
     errno.EACCES,
     errno.EPERM,
     errno.EROFS,
@@ -128,6 +156,7 @@ class Replica(Actor, Generic[MachineT]):
         [2, 5]
     """
 
+    # Practically no limit on restarts: a full disk may have room again at any time.
     restart_policy = RestartPolicy(intensity=1_000_000, backoff_max=5.0)
 
     def __init__(
@@ -142,11 +171,15 @@ class Replica(Actor, Generic[MachineT]):
         self._driver: _Driver | None = None
         #: The hosts of the members, and of senders that this replica's log does not name yet.
         self._peers: dict[int, str] = {}
+        #: The hosts of the present members, and their network addresses as (host, address). Both
+        #: go to clients with each result and redirect, so that they follow changes of the group.
         self._hosts: tuple[str, ...] = ()
         self._addresses: tuple[tuple[str, str], ...] = ()
-        self._book = AddressBook()
+        self._address_book = AddressBook()
+        #: The same object as `_comparer` on a live host, where it needs messages; else None.
         self._comparison: Comparison | None = None
-        self._warned_of_other_id = self._has_handed_over = False
+        self._warned_of_other_id = False
+        self._has_handed_over = False
 
     @property
     def machine(self) -> MachineT:
@@ -176,10 +209,12 @@ class Replica(Actor, Generic[MachineT]):
             await driver.close()
 
     async def _hand_over(self) -> None:
+        """Transfer the leadership to another member, if this replica leads."""
         if self._running_driver().hand_over():
             await sleep(self._config.tick_seconds / 2)  # the messages need a moment to leave
 
     async def _run(self) -> None:
+        """Open the storage and serve; after a failure, decide whether a restart can help."""
         storage = None
         try:
             storage = await self._startup.open_storage()
@@ -188,14 +223,16 @@ class Replica(Actor, Generic[MachineT]):
             self._driver = None
             if storage is not None and not isinstance(self.host, SimulatedHost):
                 with suppress(WalBrokenError, OSError), move_on_after(_CLOSE_SECONDS):
-                    await storage.wal.close()  # or each life would leave a real file open
-            _give_up_unless_passing(error)
+                    await storage.wal.close()  # otherwise each restart would leak an open file
+            _give_up_unless_transient(error)
             raise
 
     async def _serve(self, storage: StateStorage) -> None:
+        """Restore the state, build Raft and its driver, and run them until the replica stops."""
         state = self._state
+        # A state machine's class sets this attribute if deleted data must leave the disk soon.
         storage.cuts_log_at_snapshots = getattr(type(state.machine), "cuts_log_at_snapshots", False)
-        if storage.store is not None:
+        if storage.store is not None:  # the content of the latest snapshot
             state.restore(storage.store)
             storage.store = None  # it would keep a second copy of the state in memory
         raft = Raft(
@@ -214,7 +251,9 @@ class Replica(Actor, Generic[MachineT]):
         self._comparer = self._new_comparer(raft, storage)
         self._comparer.restored()
         errors: DriverErrors[Redirect | LeadershipLost] = DriverErrors(
-            self._redirect, lambda: self._busy("too many entries are uncommitted"), LeadershipLost
+            not_leader=self._redirect,
+            overloaded=lambda: self._busy("too many entries are uncommitted"),
+            leader_changed=LeadershipLost,
         )
         driver = self._driver = Driver(
             raft,
@@ -232,18 +271,20 @@ class Replica(Actor, Generic[MachineT]):
             log=self.logger.info,
             warn=self.logger.warning,
         )
-        self.applied()
+        self.applied()  # take over the members from the restored state
         async with open_nursery() as nursery:
             nursery.start_soon(driver.run, name="driver")
             nursery.start_soon(self._snapshots.run, name="snapshots")
             nursery.start_soon(self._maintain_voters, name="voters")
             if self._comparison is not None:
+                # If the state turns out to differ, record that on disk and stop for good.
                 await self._comparison.differs.wait()
-                failure = await self._startup.bar(self._comparison.objection)
+                failure = await self._startup.forbid_restart(self._comparison.objection)
                 await self._hand_over()
                 raise failure
 
     def _new_comparer(self, raft: Raft, storage: StateStorage) -> Comparer:
+        """Return the comparer: simulated replicas share a process, and live ones send hashes."""
         host, state, group = self.host, self._state, storage.head.cluster_id
         if isinstance(host, SimulatedHost):
             return StateChecker(state, host, group, storage.log.term)
@@ -257,14 +298,16 @@ class Replica(Actor, Generic[MachineT]):
         return self._driver
 
     def _redirect(self, leader: int | None) -> Redirect:
+        """Return the refusal that sends a client to the leader with this ID, if there is one."""
         host = None if leader is None else self._peers.get(leader)
         reason = f"its leader is {host}" if host else "it has no leader"
         return Redirect(host, self._hosts, reason, self._addresses)
 
     def _busy(self, reason: str) -> Redirect:
+        """Return a refusal that names no leader, so that the client tries the next host."""
         return Redirect(None, self._hosts, reason, self._addresses)
 
-    def _refuse_if_doubted(self) -> None:
+    def _refuse_if_state_is_disputed(self) -> None:
         if self._comparer.objection:
             raise self._busy(self._comparer.objection)
 
@@ -284,7 +327,7 @@ class Replica(Actor, Generic[MachineT]):
     def role_changed(self) -> None:
         """Log the new role."""
         raft = self._running_driver().raft
-        leader = self._redirect(raft.leader)
+        leader = self._redirect(raft.leader)  # only for its text, which names the leader
         self.logger.info("%s in term %d; %s", raft.role.value, raft.term, leader)
 
     def applied(self) -> None:
@@ -296,7 +339,7 @@ class Replica(Actor, Generic[MachineT]):
             self._peers.update(self._state.hosts)
             self._hosts = tuple(self._state.hosts.values())
             self._addresses = tuple(self._state.addresses.items())
-            self._book.learn(self.life.system, self._addresses)
+            self._address_book.learn(self.life.system, self._addresses)
             self.logger.info("the members are %s", ", ".join(self._hosts) or "not known yet")
             if self._first_hosts == (self.host.name,) and len(self._hosts) > 1:
                 self.logger.warning(
@@ -309,8 +352,8 @@ class Replica(Actor, Generic[MachineT]):
         driver = self._running_driver()
         if driver.disk_hangs():
             driver.hand_over()
-        # A host that shuts down refuses other hosts long before this actor's turn to stop. Only
-        # once, because the next leader may be shutting down, too.
+        # A host that shuts down refuses requests long before it stops this actor, so hand over
+        # early. Do it only once: the next leader may be shutting down too, and hand it back.
         elif self.life.system.shutdown_deadline is not None and not self._has_handed_over:
             self._has_handed_over = driver.hand_over()
         self._comparer.ticked()
@@ -324,6 +367,8 @@ class Replica(Actor, Generic[MachineT]):
             return
         head = self._driver.storage.head
         if (batch.group, batch.target) != (head.cluster_id, head.member_id):
+            # The messages are for another group or member, and are dropped. If a leader outside
+            # this group counts this replica as its member, then this one was founded by mistake.
             is_claimed = batch.target == head.member_id and sender.host not in self._hosts
             if is_claimed and any(isinstance(message, Heartbeat) for message in batch.messages):
                 raise GaveUpError(
@@ -338,10 +383,12 @@ class Replica(Actor, Generic[MachineT]):
                     sender.host,
                 )
         elif self._peers.setdefault(batch.sender, sender.host) == sender.host:
+            # An unknown sender was just noted, so that it can be answered. A known ID from
+            # another host is ignored.
             try:
                 self._driver.step(batch.messages, batch.sender)
             except Exception as error:
-                _give_up_unless_passing(error)
+                _give_up_unless_transient(error)
                 raise
 
     @handles
@@ -358,7 +405,7 @@ class Replica(Actor, Generic[MachineT]):
 
     @serves
     def on_ask_founding(self, _request: AskFounding) -> Founding:
-        """Tell a replica with an empty disk how this one has begun."""
+        """Tell a starting replica whether, and with whom, this one has founded a group."""
         if self._startup.founding is None:
             raise self._busy(self._startup.status)
         return self._startup.founding
@@ -376,13 +423,15 @@ class Replica(Actor, Generic[MachineT]):
         """Apply a command through the log."""
         self._decoded(request.command)  # a command that no replica can decode would stop them all
         if self.leads:
-            self._refuse_if_doubted()
+            self._refuse_if_state_is_disputed()
+        # The session must come from this group; clients of earlier releases send 0 for it.
         if request.group not in (0, self._running_driver().storage.head.cluster_id):
             raise SessionExpired  # in this group, its ID may be that of another client's session
         return await self._propose(request)
 
-    async def _propose(self, entered: NewSession | MemberAddress | Submit) -> Result:
-        value = await self._running_driver().propose(encode(entered), entered)
+    async def _propose(self, command: NewSession | MemberAddress | Submit) -> Result:
+        """Append a command to the log as leader, and return its result when it is applied."""
+        value = await self._running_driver().propose(encode(command), command)
         assert isinstance(value, bytes), "the driver raises results that are errors"
         return Result(value, self._hosts, self._addresses)
 
@@ -390,7 +439,7 @@ class Replica(Actor, Generic[MachineT]):
     async def on_query(self, request: Query) -> Result:
         """Answer a query after everything that was committed before it is applied here."""
         await self._running_driver().read_barrier()
-        self._refuse_if_doubted()
+        self._refuse_if_state_is_disputed()
         result = self._state.query(self._decoded(request.query))
         self._comparer.queried(request.query, result)
         return Result(result, self._hosts, self._addresses)
@@ -416,26 +465,28 @@ class Replica(Actor, Generic[MachineT]):
     @serves
     async def on_add_member(self, request: AddMember) -> Group:
         """Add a host as a learner; `_maintain_voters` promotes it."""
-        raft = await self._current_leader()
+        raft = await self._confirm_leadership()
         if request.address and request.address != self._state.addresses.get(request.host):
             try:
                 set_address(self.life.system, request.host, request.address)
             except EndpointError as problem:
                 raise MembershipRefused(str(problem)) from problem
             await self._propose(MemberAddress(request.host, request.address))
-            raft = await self._current_leader()
+            raft = await self._confirm_leadership()
         if request.host not in self._hosts:
-            step = MemberChange(Action.ADD_LEARNER, _ADDED_IDS + raft.log.last_index + 1)
+            step = MemberChange(Action.ADD_LEARNER, _ADDED_ID_BASE + raft.log.last_index + 1)
             await self._change(ConfChange((step,), context=request.host.encode()))
         return self._group()
 
     @serves
     async def on_remove_member(self, request: RemoveMember) -> Group:
         """Remove a member, unless the others could not continue without it."""
-        raft = await self._current_leader()
+        raft = await self._confirm_leadership()
         # Only answers from now on count: a new leader takes every member for active at first.
         since = raft.now + 1
         while (host := self._state.hosts.get(request.id)) is not None:
+            # Remove it once a majority of the remaining voters has answered. Refuse if not even
+            # those that seemed active before are a majority. Otherwise wait for more answers.
             if keeps_majority(raft, request.id, since):
                 await self._change(ConfChange((MemberChange(Action.REMOVE, request.id),)))
                 break
@@ -445,10 +496,10 @@ class Replica(Actor, Generic[MachineT]):
                     "others, or remove those that are down first"
                 )
             await sleep(_POLL_SECONDS)  # a whole tick may outlast the client's attempt
-            raft = await self._current_leader()
+            raft = await self._confirm_leadership()
         return self._group()
 
-    async def _current_leader(self) -> Raft:
+    async def _confirm_leadership(self) -> Raft:
         """Return Raft's core, after making sure that this replica leads and knows the members."""
         driver = self._running_driver()
         await driver.read_barrier()
@@ -459,6 +510,7 @@ class Replica(Actor, Generic[MachineT]):
         return driver.raft
 
     async def _change(self, change: ConfChange) -> None:
+        """Commit a change of the members; if Raft refuses it for now, make the client retry."""
         try:
             await self._running_driver().change_configuration(change)
         except ConfChangeRefused as refused:
@@ -490,11 +542,15 @@ class Replica(Actor, Generic[MachineT]):
                     await self._change(ConfChange((step,)))
 
 
-def _give_up_unless_passing(error: Exception) -> None:
-    """Raise `GaveUpError` unless a restart may cure an error, or it is to fail a test."""
-    for cause in leaves(error):
+def _give_up_unless_transient(error: Exception) -> None:
+    """Raise `GaveUpError` for an error that a restart cannot cure.
+
+    For a transient error of the disk this returns, and the caller raises the error itself. The same
+    goes for an `AssertionError`, which must reach a test unchanged.
+    """
+    for cause in leaves(error):  # the error may be an exception group
         if isinstance(cause, GaveUpError):
             raise cause
-        passes = isinstance(cause, OSError) and cause.errno not in _LASTING
-        if not (passes or isinstance(cause, WalBrokenError | AssertionError)):
+        is_transient = isinstance(cause, OSError) and cause.errno not in _PERMANENT_ERRNOS
+        if not (is_transient or isinstance(cause, WalBrokenError | AssertionError)):
             raise GaveUpError(text_of(cause)) from cause

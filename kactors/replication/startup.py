@@ -28,7 +28,7 @@ from kactors.raft.storage import BOOTSTRAP_INDEX
 from kactors.replication.addresses import AddressBook, addresses_of
 from kactors.replication.errors import MemberFailed, Redirect
 from kactors.replication.messages import ListMembers
-from kactors.replication.peer_messages import AskFounding, Founding
+from kactors.replication.peer_messages import STARTED, AskFounding, Founding
 from kactors.replication.state import ReplicatedState, StateStorage
 from kactors.replication.storage import STARTS_MAX, founding_state, joining_state
 from kactors.runtime import current_time, open_nursery, sleep
@@ -82,12 +82,15 @@ class Startup:
                 raise self._differs((await file.read(0, file.size)).decode(errors="replace"))
         founding = await self._load_founding()
         await self._save(founding)
-        if founding.disk:
+        if founding.is_starting:
             if not founding.founders and self._actor.host.name in self._hosts:
                 founding = await self._find_founders(founding)
                 await self._save(founding)
-            await (self._found(founding) if founding.founders else self._join())
-            await self._save(evolve(founding, disk=0))
+            if founding.founders:
+                await self._found(founding)
+            else:
+                await self._join()
+            await self._save(evolve(founding, disk=STARTED))
         try:
             return await StateStorage.open(
                 self._disk,
@@ -98,7 +101,7 @@ class Startup:
         except WalCorruptError as problem:
             raise self._damaged(problem) from problem
 
-    async def bar(self, reason: str) -> MemberFailed:
+    async def forbid_restart(self, reason: str) -> MemberFailed:
         """Keep a replica whose state differs from starting again; return the error to stop with."""
         try:
             await self._replace_file(_DIFFERS_FILE, reason.encode())
@@ -118,16 +121,17 @@ class Startup:
     async def _load_founding(self) -> Founding:
         """Return the stored `Founding`, or a new one for an empty disk; replace a lost log."""
         path = join(self._directory, _FOUNDING_FILE)
-        founding = Founding(self._hosts, disk=0)
-        if has_past := await self._disk.exists(path):
+        founding = Founding(self._hosts, disk=STARTED)
+        has_past = await self._disk.exists(path)
+        if has_past:
             async with await self._disk.open(path) as file:
                 try:
                     founding = decode(await file.read(0, file.size), Founding)
                 except WireError as problem:
                     raise self._damaged(problem) from problem
-        if founding.founders and founding.disk:
+        if founding.founders and founding.is_starting:
             return founding  # the replica has crashed while it founded the group
-        if founding.disk:
+        if founding.is_starting:
             return evolve(founding, hosts=self._hosts)
         if await StateStorage.exists(self._disk, self._directory):
             return founding
@@ -275,4 +279,4 @@ def _excludes(answer: Founding, host: str, disk: int) -> bool:
     """Return whether a replica belongs to a group that began without this disk of ``host``."""
     if answer.founders:
         return (host, disk) not in zip(answer.hosts, answer.founders, strict=True)
-    return not answer.disk
+    return not answer.is_starting

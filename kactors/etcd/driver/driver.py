@@ -8,9 +8,10 @@ from kactors.etcd.server.snapshot import SnapshotDecoder
 from kactors.etcd.server.store import Store
 from kactors.raft.core import Raft
 from kactors.replication import driver
+from kactors.replication.driver_interface import DriverCallbacks, DriverErrors
 from kactors.replication.storage import ReplicaStorage
 
-_ERRORS: Final[driver.DriverErrors[EtcdError]] = driver.DriverErrors(
+_ERRORS: Final[DriverErrors[EtcdError]] = DriverErrors(
     not_leader=lambda leader: NoLeader() if leader is None else NotLeader(leader),
     overloaded=TooManyRequests,
     leader_changed=LeaderChanged,
@@ -41,7 +42,7 @@ class Driver(driver.Driver[Store, EntryResult, EtcdError]):
         raft: Raft,
         storage: MemberStorage,
         applier: Applier,
-        callbacks: driver.DriverCallbacks,
+        callbacks: DriverCallbacks,
         *,
         tick_seconds: float,
     ) -> None:
