@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-HARNESSES = ("kactors.checking.raft_invariants", "kactors.testing.etcd.violation")
+HARNESSES = ("kactors.checking.raft_violations", "kactors.testing.etcd.violation")
 
 
 def pytest_configure(config):

@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from kactors.checking.raft_invariants import Invariant, RaftCheck, RaftObserver
+from kactors.checking.raft_invariants import RaftObserver
 from kactors.checking.raft_view import Ack, Role
+from kactors.checking.raft_violations import Invariant, RaftCheck
 from kactors.etcd.messages.kv import Put
 from kactors.raft.core import Raft
 from kactors.testing.etcd.answers import Answers

@@ -362,6 +362,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "bench.results.record": {"Record": "WorkloadRecord"},
     "checking": {"Delete": "DeleteKey"},
     "checking.actions": {"Delete": "DeleteKey"},
+    "checking.raft_invariants": _moved_to("checking.raft_violations", "RaftCheck", "cause_of"),
     "cli.main": {"keep_lists": "cli.common.frame:framed"},
     "cli.common.output": _moved_to("cli.common.protected_inputs", "refuse_replaced_inputs"),
     "client": {"OutcomeUnknown": "WriteOutcomeUnknown", "SystemAsker": "HostRequester"},

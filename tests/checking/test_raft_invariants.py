@@ -6,8 +6,9 @@ from typing import Any
 import attrs
 import pytest
 
-from kactors.checking.raft_invariants import Invariant, RaftObserver
+from kactors.checking.raft_invariants import RaftObserver
 from kactors.checking.raft_view import Ack, MemberView, Role, Vote, holds
+from kactors.checking.raft_violations import Invariant
 
 VOTERS = (1, 2, 3)
 

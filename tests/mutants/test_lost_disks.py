@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.checking.raft_invariants import Invariant
+from kactors.checking.raft_violations import Invariant
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, run
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from kactors.checking.raft_invariants import Violation
+from kactors.checking.raft_violations import Violation
 from kactors.evidence.acceptance import Acceptance, Kind, Rule, has_text
 from kactors.evidence.notice import Notice
 from kactors.interpreter import classes

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 import attrs
 
 from kactors.checking.operation import Operation
-from kactors.checking.raft_invariants import Violation
 from kactors.checking.raft_specification import Specification
+from kactors.checking.raft_violations import Violation
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.injector import Counts

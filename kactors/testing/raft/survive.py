@@ -9,7 +9,7 @@ from pathlib import Path
 
 import attrs
 
-from kactors.checking.raft_invariants import Violation
+from kactors.checking.raft_violations import Violation
 from kactors.console.safe_output import replace_file
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice

@@ -6,7 +6,7 @@ from concurrent.futures import Future
 import attrs
 import pytest
 
-from kactors.checking.raft_invariants import Invariant
+from kactors.checking.raft_violations import Invariant
 from kactors.programs.processes.garbage import own_garbage
 from kactors.testing.raft import ClassRaft, CommandRefused, Fault, Kind, Knobs, Schedule, run
 from kactors.testing.raft.simulation.clients import Guarantee

@@ -4,7 +4,7 @@ import time  # noqa: TID251 - read by a class under test
 
 import pytest
 
-from kactors.checking.raft_invariants import Invariant
+from kactors.checking.raft_violations import Invariant
 from kactors.testing.raft import AIMED, Fault, Kind, Knobs, Schedule, hunt, run
 from kactors.testing.raft.simulation.injector import Injector
 from kactors.testing.raft.simulation.world import World

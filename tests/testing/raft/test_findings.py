@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import attrs
 import pytest
 
-from kactors.checking.raft_invariants import Invariant, Violation
+from kactors.checking.raft_violations import Invariant, Violation
 from kactors.evidence.acceptance import Acceptance
 from kactors.search.campaign import Campaign
 from kactors.search.limits import TimeUp

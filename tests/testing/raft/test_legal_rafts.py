@@ -4,7 +4,7 @@ import time  # noqa: TID251 - read by classes under test
 
 import pytest
 
-from kactors.checking.raft_invariants import Invariant
+from kactors.checking.raft_violations import Invariant
 from kactors.testing.raft import (
     Calm,
     ClassRaft,

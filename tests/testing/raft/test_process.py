@@ -6,8 +6,8 @@ from typing import Any
 import attrs
 import pytest
 
-from kactors.checking.raft_invariants import Invariant
 from kactors.checking.raft_view import Ack, MemberView, Role
+from kactors.checking.raft_violations import Invariant
 from kactors.testing.raft import OURS, Command, Knobs, Output
 from kactors.testing.raft.schedules.schedule import Effect, Kind
 from kactors.testing.raft.simulation.process import Process

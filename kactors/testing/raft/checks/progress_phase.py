@@ -17,8 +17,8 @@ from contextlib import suppress
 from enum import StrEnum, nonmember
 from typing import TYPE_CHECKING, Final
 
-from kactors.checking.raft_invariants import RaftCheck
 from kactors.checking.raft_view import members_text
+from kactors.checking.raft_violations import RaftCheck
 from kactors.testing.raft.adapters.protocol import Capability, Change, Members
 from kactors.testing.raft.adapters.traits import Trait
 from kactors.testing.raft.checks.configurations import History, has_quorum, members_of

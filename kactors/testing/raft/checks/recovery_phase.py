@@ -19,8 +19,8 @@ from enum import nonmember
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from kactors.checking.raft_invariants import RaftCheck, Violation
 from kactors.checking.raft_view import members_text
+from kactors.checking.raft_violations import RaftCheck, Violation
 from kactors.evidence.notice import Notice
 from kactors.testing.raft.adapters.protocol import Capability, Change
 from kactors.testing.raft.adapters.traits import Trait

@@ -5,8 +5,8 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.checking.raft_invariants import Violation
 from kactors.checking.raft_specification import Deviation, Specification
+from kactors.checking.raft_violations import Violation
 from kactors.raft.trace import TraceEvent, fields_of
 from kactors.testing.raft.schedules.schedule import Kind, Schedule
 from kactors.testing.raft.simulation.world import Broken, Conduct

@@ -9,8 +9,8 @@ from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
-from kactors.checking.raft_invariants import Invariant
 from kactors.checking.raft_view import members_text
+from kactors.checking.raft_violations import Invariant
 from kactors.storage.disk_faults import DiskOperation
 from kactors.testing.raft.hosted.evidence import Change, Evidence, Loss, Suspect, tracing
 from kactors.testing.raft.hosted.promises import Durability

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Final
 
 import attrs
 
-from kactors.checking.raft_invariants import Invariant
+from kactors.checking.raft_violations import Invariant
 from kactors.testing.raft.hosted.promises import Durability
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.schedules.knobs import Knobs

@@ -25,7 +25,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.checking.raft_invariants import Violation
+from kactors.checking.raft_violations import Violation
 from kactors.evidence.notice import Notice
 from kactors.testing.raft.adapters.protocol import Adapter, Capability
 from kactors.testing.raft.hosted.calibration import Survey, failover_ms, learn_imports, survey

@@ -16,8 +16,8 @@ from collections import deque
 from enum import nonmember
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kactors.checking.raft_invariants import RaftCheck
 from kactors.checking.raft_view import Role
+from kactors.checking.raft_violations import RaftCheck
 from kactors.testing.raft.hosted.state import State
 
 if TYPE_CHECKING:

@@ -8,8 +8,8 @@ member has come to rest. A change that a crash interrupts does not count at all.
 
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.checking.raft_invariants import Invariant
 from kactors.checking.raft_view import MemberView, Role
+from kactors.checking.raft_violations import Invariant
 from kactors.evidence.notice import Notice
 from kactors.search.error_locations import located
 from kactors.testing.raft.checks.coverage import Circumstance

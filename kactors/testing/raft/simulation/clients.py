@@ -14,7 +14,7 @@ import attrs
 from kactors.checking.actions import Get, Put
 from kactors.checking.linearizability import check
 from kactors.checking.operation import Operation
-from kactors.checking.raft_invariants import RaftCheck
+from kactors.checking.raft_violations import RaftCheck
 from kactors.evidence.notice import Notice
 from kactors.testing.raft.adapters.answers import Answer, answer_in
 from kactors.testing.raft.adapters.protocol import Capability

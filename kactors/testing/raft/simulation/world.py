@@ -10,7 +10,8 @@ from contextlib import closing
 from enum import nonmember
 from typing import Any, Final, Self
 
-from kactors.checking.raft_invariants import RaftCheck, RaftObserver, Violation
+from kactors.checking.raft_invariants import RaftObserver
+from kactors.checking.raft_violations import RaftCheck, Violation
 from kactors.evidence.acceptance import NOTHING_ACCEPTED
 from kactors.evidence.notice import Notice
 from kactors.interpreter.source_files import is_standard

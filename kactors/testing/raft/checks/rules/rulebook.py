@@ -4,7 +4,7 @@ from collections.abc import Callable
 from enum import Enum
 from typing import Any
 
-from kactors.checking.raft_invariants import Violation, cause_of
+from kactors.checking.raft_violations import Violation, cause_of
 from kactors.testing.raft.adapters.meanings import Meaning
 from kactors.testing.raft.adapters.traits import Trait, missing_for_traits, traits_of
 from kactors.testing.raft.checks.configurations import History
