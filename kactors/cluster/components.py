@@ -24,6 +24,7 @@ from kactors.apiserver.authentication.user import (
 from kactors.apiserver.config import ApiServerConfig
 from kactors.apiserver.server import ApiServer
 from kactors.client.config import ClientConfig
+from kactors.cluster.addon_manager import ADDON_MANAGER, AddonManager, AddonManagerConfig
 from kactors.cluster.addresses import (
     APISERVER,
     ETCD,
@@ -38,7 +39,6 @@ from kactors.cluster.addresses import (
 from kactors.cluster.custom_components import scheduler_with
 from kactors.cluster.dns import dns_manifests
 from kactors.cluster.errors import InvalidTopology
-from kactors.cluster.manifests import ADDON_MANAGER, AddonManager, AddonManagerConfig
 from kactors.cluster.plan import (
     CONTROLLER_LIMIT,
     KUBELET_LIMIT,

@@ -31,7 +31,7 @@ _CONFIGS: Final[Mapping[str, str]] = {
     "endpoints": "kactors.cluster.components:EndpointTimes",
     "kubelet": "kactors.node.config:KubeletConfig",
     "kube-proxy": "kactors.node.kube_proxy:KubeProxyConfig",
-    "addons": "kactors.cluster.manifests:AddonManagerConfig",
+    "addons": "kactors.cluster.addon_manager:AddonManagerConfig",
     "cloud": "kactors.cloud.state:CloudFaults",
     "autoscaler": "kactors.cluster.autoscaler.autoscaler:AutoscalerConfig",
     "timing": "kactors.api.timing:Timing",

@@ -1,19 +1,13 @@
-"""Applies manifests, and provides those of addons and of the Ingress controller.
+"""Applies manifests, and provides those of StorageClasses and of the Ingress controller.
 
-Source: kubernetes cluster/addons/addon-manager/kube-addons-main.sh; its mode is ``EnsureExists``:
-changed ones stay changed, deleted ones come back. All replicas work, as all do the same, and none
-twice.
+`kactors.cluster.addon_manager` keeps the manifests of a cluster's addons applied.
 """
 
 import json
 from collections.abc import Iterable
 from typing import Any, Final
 
-import attrs
-
-from kactors.actors import Actor
-from kactors.actors.supervision import above
-from kactors.api.errors import AlreadyExists, ApiError, NotFound, UnknownKind
+from kactors.api.errors import AlreadyExists, NotFound, UnknownKind
 from kactors.api.meta import annotations_of, is_being_deleted, is_true, name_of, namespace_of
 from kactors.api.objects import Object
 from kactors.api.patch.merge_patch import apply_merge_patch, create_merge_patch
@@ -26,14 +20,12 @@ from kactors.api.patch.three_way import (
 from kactors.api.registry import REGISTRY, version_rank
 from kactors.api.releases import find_removed
 from kactors.api.resource import Resource
-from kactors.client.config import ClientConfig
-from kactors.client.errors import ClientError, WriteOutcomeUnknown
+from kactors.client.errors import WriteOutcomeUnknown
 from kactors.client.resource_client import FieldValidation, ResourceClient
 from kactors.client.resources import MERGE_PATCH, STRATEGIC_MERGE_PATCH, GroupVersionResource
 from kactors.client.rest import Client
 from kactors.cloud.taint import is_uninitialised
 from kactors.controllers.node_lifecycle.decisions import NOT_READY, taints_of
-from kactors.interpreter import classes
 from kactors.node.ingress.controller import CONTROLLER, INGRESS_IMAGE, SERVICE
 from kactors.runtime import sleep
 
@@ -290,18 +282,8 @@ def takes_pods(node: Object) -> bool:
     return is_true(node, "Ready") and not is_starting(node)
 
 
-ADDON_MANAGER: Final = "addon-manager"
-
-
 #: The default StorageClass of new clusters, named as those of kind and minikube.
 DEFAULT_STORAGE_CLASS: Final = "standard"
-_RETRY_SECONDS: Final = 1.0
-_START_SECONDS: Final = 3.0
-
-
-#: Maximum wait for nodes that start with the masters to accept pods.
-_NODES_SECONDS: Final = 10
-_NODES_LOOKED_AT: Final = 100
 
 
 def authentication_config_map(client_ca: str, proxy_ca: str, proxies: list[str]) -> Object:
@@ -365,74 +347,6 @@ def zonal_disks(name: str = "zonal", *, default: bool = True) -> Object:
         "reclaimPolicy": "Delete",
         "volumeBindingMode": "WaitForFirstConsumer",
     }
-
-
-@classes.frozen(kw_only=True)
-class AddonManagerConfig:
-    """The configuration of an addon manager.
-
-    Attributes:
-        client: how to reach the apiservers, as ``system:addon-manager``.
-        manifests: the objects to create, in order.
-        check_seconds: the time between two checks, stretched by up to a tenth.
-        storage_class: the name of a default StorageClass that is to be there, whose volumes are
-            simulated; empty for none.
-    """
-
-    client: ClientConfig
-    manifests: tuple[Object, ...]
-    check_seconds: float = attrs.field(default=60.0, validator=above(0))
-    storage_class: str = ""
-
-    @property
-    def all_manifests(self) -> tuple[Object, ...]:
-        """The manifests, including the default StorageClass if it is enabled."""
-        if not self.storage_class:
-            return self.manifests
-        return (*self.manifests, default_storage_class(self.storage_class))
-
-
-class AddonManager(Actor):
-    """One replica of the addon manager; the leader acts.
-
-    Attributes:
-        created: the number of objects that this life has created.
-    """
-
-    def __init__(self, config: AddonManagerConfig) -> None:
-        self.created = 0
-        self._config = config
-
-    async def on_start(self) -> None:
-        """Start to apply the addons' manifests."""
-        self._client = Client.connect(self, self._config.client)
-        self.start_soon(self._keep, name="addons")
-
-    async def _keep(self) -> None:
-        """Apply the add-ons' manifests, and repeat it periodically."""
-        chance = self.random("addons")
-        await sleep(_START_SECONDS + chance.random())  # not all replicas at once
-        await self._until_nodes_take_pods()
-        while True:
-            try:
-                for manifest in self._config.all_manifests:
-                    self.created += await ensure_exists(self._client, manifest)
-                pause = self._config.check_seconds
-            except (ApiError, ClientError):
-                pause = _RETRY_SECONDS
-            await sleep(pause * (1.0 + 0.1 * chance.random()))
-
-    async def _until_nodes_take_pods(self) -> None:
-        """Wait for nodes that have just started, so that replicas of an addon are distributed."""
-        nodes = self._client.resource("nodes")
-        for _ in range(_NODES_SECONDS):
-            try:
-                page = await nodes.list_page(limit=_NODES_LOOKED_AT)
-                if not any(map(is_starting, page.items)):
-                    return
-            except (ApiError, ClientError):
-                pass  # the apiservers start, too
-            await sleep(1.0)
 
 
 _NAMESPACE: Final = "kube-system"

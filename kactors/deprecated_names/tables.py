@@ -369,6 +369,9 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "client.errors": {"OutcomeUnknown": "WriteOutcomeUnknown"},
     "cluster": {"Target": "TrafficTarget", "connect": "connect_to_cluster"},
     "cluster.live.access": {"connect": "connect_to_cluster"},
+    "cluster.manifests": _moved_to(
+        "cluster.addon_manager", "ADDON_MANAGER", "AddonManager", "AddonManagerConfig"
+    ),
     "cluster.traffic": {"Outcome": "CallOutcome", "Target": "TrafficTarget"},
     "entities.store": _moved_to("entities.batches", "BatchedStore", "Batches"),
     "operators.results.findings": {"Evidence": "Circumstances"},

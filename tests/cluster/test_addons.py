@@ -6,7 +6,8 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.apiserver.authentication.user import User, admin_user, component_user
-from kactors.cluster.manifests import AddonManager, AddonManagerConfig, ensure_exists
+from kactors.cluster.addon_manager import AddonManager, AddonManagerConfig
+from kactors.cluster.manifests import ensure_exists
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 
