@@ -31,6 +31,7 @@ from kactors.runtime import sleep
 
 DEFAULT_NAMESPACE = "default"
 _ATTEMPTS = 5
+_RETRY_SECONDS: Final = 1.0
 _CLIENT_SIDE: Final = "kubectl-client-side-apply"
 _APPLIED_MAX: Final = 200_000
 
