@@ -309,7 +309,8 @@ def _with_initial_value(history: AnyHistory, initial: int | str) -> AnyHistory:
         if ignored := len(history.operations) - len(operations):
             warning = (
                 "with --initial, reads of null and failed cas operations are ignored, as in "
-                f"Knossos: {ignored:,} of {len(history.operations):,} operations"
+                f"Knossos: {ignored:,} of {len(history.operations):,} operations; to have them "
+                "checked, leave out --initial and begin the history with a write"
             )
             warnings += (Notice("history-note", warning, topic="ignored-operations"),)
     elif history.model == "append":

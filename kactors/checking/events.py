@@ -252,7 +252,11 @@ def _parse_event(line: int, record: Any) -> Event:
         fields = {"f": "txn", "process": 0, **fields}  # as in Elle's own examples
     for name in ("process", "f"):
         if name not in fields:
-            raise MalformedHistory(line, f"an event has no {name!r}", "say who does what")
+            raise MalformedHistory(
+                line,
+                f"an event has no {name!r}",
+                "give each event its client as 'process' and its operation as 'f'",
+            )
     time = plain(fields.get("time"))
     return Event(
         line=line,

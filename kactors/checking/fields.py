@@ -41,7 +41,8 @@ def decode(line: bytes) -> dict[str, Json]:
         ) from None
     except (ValueError, RecursionError):
         raise FieldFault(
-            "a number or a nesting beyond any sense", "write one operation on each line"
+            "a number is too long, or values are nested too deeply",
+            "write one operation on each line",
         ) from None
     if not isinstance(decoded, dict):
         raise FieldFault(f"JSON, but {show(decoded)}", "write one JSON object on each line")

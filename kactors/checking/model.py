@@ -255,13 +255,19 @@ def action_of(operation: Operation) -> Action:
     """
     action = operation.action
     if not isinstance(action, Put | Get | DeleteKey | Cas | Txn):
-        raise TypeError(f"the key-value model knows put, get, delete, cas and txn, not {action!r}")
+        raise TypeError(
+            f"the key-value model knows put, get, delete, cas and txn, not {action!r}: use a model "
+            "of your own for other operations"
+        )
     if isinstance(action, Txn) and operation.return_ns is not None and operation.error is None:
         if not isinstance(operation.result, TxnResult):
-            raise TypeError(f"a txn answers a TxnResult, not {operation.result!r}")
+            raise TypeError(f"the result of a txn is {operation.result!r}: give a TxnResult")
         branch = action.success if operation.result.succeeded else action.failure
         if len(operation.result.results) not in (0, len(branch)):
-            raise TypeError(f"{operation} lists answers to {len(branch)} operations wrongly")
+            raise TypeError(
+                f"{operation} has the wrong number of results: list one for each operation of its "
+                f"branch ({len(branch)}), or none"
+            )
     return action
 
 

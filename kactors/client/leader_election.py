@@ -63,7 +63,8 @@ LEASES: Final = GroupVersionResource("coordination.k8s.io", "v1", "leases")
 _RELEASE_SECONDS: Final = 2.0
 _FORMER_LEADER: Final = (
     "A leader found that another had taken its Lease, and stopped at once. In Kubernetes it acts "
-    "until its renew deadline, so the effects of two leaders would go unnoticed."
+    "until its renew deadline, so the effects of two leaders would go unnoticed. To test "
+    "them, run the controller against a real cluster."
 )
 
 _LATE = "leader election: a write was not sent because the time was up"

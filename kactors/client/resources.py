@@ -92,7 +92,10 @@ def selectors(
         ValueError: a label selector matches nothing at all, which no query can express.
     """
     if isinstance(label_selector, LabelSelector) and label_selector.nothing:
-        raise ValueError("a selector that matches nothing was given: there is nothing to ask for")
+        raise ValueError(
+            "a selector that matches nothing cannot be sent to the apiserver: skip the request, "
+            "because its result would be empty"
+        )
     query = {"labelSelector": str(label_selector), "fieldSelector": str(field_selector)}
     return {key: value for key, value in query.items() if value}
 

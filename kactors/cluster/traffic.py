@@ -148,7 +148,10 @@ class TrafficTarget:
 
     def __attrs_post_init__(self) -> None:
         if self.keep_alive and (self.protocol != "TCP" or self.host or self.page):
-            raise ValueError("only TCP calls without a path or an HTTP host can be kept alive")
+            raise ValueError(
+                "only TCP calls without a path or an HTTP host can be kept alive: leave out "
+                "keep_alive"
+            )
 
 
 @classes.frozen

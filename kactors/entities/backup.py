@@ -104,7 +104,10 @@ async def _upload(views: Views, file: IO[bytes], checksums: list[bytes], hosts: 
     async with aclosing(_blocks(views, file)) as blocks:
         async for checksum, rows in blocks:
             if checksum != next(expected):
-                raise BackupError(f"{file.name} has changed while it was being restored")
+                raise BackupError(
+                    f"{file.name} has changed while it was being restored: restore a copy that "
+                    "nothing writes to, into an empty store"
+                )
             if checksum == checksums[0]:
                 # The time is above the versions of any activation, even if the table was emptied.
                 [floor] = [row._replace(version=now_us) for row in rows]
@@ -146,7 +149,8 @@ async def _blocks(views: Views, file: IO[bytes]) -> AsyncGenerator[tuple[bytes, 
         if later := re.fullmatch(_TITLE + rb"(\d+)\n", header):
             raise BackupError(f"{file.name} is in format {int(later[1])}: upgrade kactors")
         raise BackupError(
-            f"{file.name} is not a backup of entities, or was compressed or converted"
+            f"{file.name} is not a backup of entities, or was compressed or converted: give the "
+            "file as EntityClient.backup wrote it"
         )
     checksum, is_last = b"", False
     while not is_last:
@@ -159,7 +163,9 @@ async def _blocks(views: Views, file: IO[bytes]) -> AsyncGenerator[tuple[bytes, 
         except (ValueError, KactorsError) as error:
             raise BackupError(f"{file.name} cannot be read from byte {offset}: {error}") from None
         if (is_last := not rows) and file.read(1):
-            raise BackupError(f"{file.name} has further bytes after the end of the backup")
+            raise BackupError(
+                f"{file.name} has further bytes after the end of the backup: use an intact copy"
+            )
         yield checksum, rows
 
 

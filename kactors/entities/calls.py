@@ -123,7 +123,8 @@ class Caller:
                     if refusal.horizon is not None:
                         if call.in_doubt:
                             raise OutcomeUnknown(
-                                f"{call.key} no longer knows whether it has handled the request"
+                                f"{call.key} no longer knows whether it has handled the request: "
+                                "read its state before you send the request again"
                             ) from None
                         del waiting[stamp]
                         stamp = self._new_stamp(refusal.horizon)

@@ -115,7 +115,9 @@ class Config:
                 f"lease_ticks {self.lease_ticks} must be in [0, {self.election_ticks})"
             )
         if self.read_mode is ReadMode.LEASE and not self.check_quorum:
-            raise InvalidConfig("lease reads need check_quorum: nothing else protects the leader")
+            raise InvalidConfig(
+                "lease reads need check_quorum: set check_quorum=True, or choose another read_mode"
+            )
 
     @property
     def lease_length_ticks(self) -> int:

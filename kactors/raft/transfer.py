@@ -39,7 +39,8 @@ def begin(raft: "Raft", to: int) -> None:
         return
     if not raft.membership.active.is_voter(to):
         raise TransferRefused(
-            f"member {to} is asked to lead, but the voters are {raft.membership.active}"
+            f"member {to} is asked to lead, but the voters are {raft.membership.active}: "
+            "name one of them"
         )
     if to != raft.transferee:
         raft.transferee = to

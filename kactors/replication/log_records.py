@@ -159,8 +159,8 @@ def _apply_record_to_head(head: LogHead, kind: int, payload: bytes) -> LogHead:
             return evolve(head, boot=boot.number)
         case other:
             raise MemberFailed(
-                f"the log has a {type(other).__name__} as a record of type {kind}: is it another "
-                "program's?"
+                f"the log has a {type(other).__name__} as a record of type {kind}: check that the "
+                "directory does not belong to another program"
             )
 
 
@@ -212,7 +212,7 @@ def _decode_record(payload: bytes, kind: type[T]) -> T:
     record = decode(payload)
     if not isinstance(record, kind):
         raise MemberFailed(
-            f"the log holds a {type(record).__name__} where a {kind.__name__} should be: is it "
-            "another program's?"
+            f"the log holds a {type(record).__name__} where a {kind.__name__} should be: check "
+            "that the directory does not belong to another program"
         )
     return record

@@ -209,12 +209,18 @@ class StateChecker:
 
     def _new_originals(self) -> list[_Witness]:
         if self._state.sessions:  # the disks have come from elsewhere
-            self._warn("is not compared with an instance that was never restored: it has a past")
+            self._warn(
+                "is not compared with an instance that was never restored, because the disks "
+                "already hold commands: start the replicas with empty disks to get this check"
+            )
             return []
         with self._clock_ahead():
             shown, untouched = self._state.twin(), self._state.twin()
         if shown is None or untouched is None:
-            self._warn("is not compared with further instances: its factory must make a new one")
+            self._warn(
+                "is not compared with further instances: its factory must make a new one at each "
+                "call, so pass the class itself to Replica"
+            )
             return []
         return [
             _Witness(shown, "an instance that was never restored", _NOT_ORIGINAL),
@@ -353,7 +359,7 @@ class StateChecker:
             self._given_up, self._twin = True, None
             self._warn(
                 "is no longer compared with that of other replicas: it is too deeply nested, or "
-                f"has more than {_VALUES_MAX} values"
+                f"has more than {_VALUES_MAX} values; use a smaller state in this test"
             )
             return None
         if left.matches(right):

@@ -227,8 +227,8 @@ def test_a_missing_field_is_named(name: str) -> None:
         (b'{"client": "a",', "not JSON"),
         (b"[1, 2]", r"JSON, but \[1, 2\]"),
         (b"\xe4\xfe", "not UTF-8"),
-        (b"9" * 5000, "beyond any sense"),
-        (b"[" * 100_000, "beyond any sense"),
+        (b"9" * 5000, "a number is too long, or values are nested too deeply"),
+        (b"[" * 100_000, "a number is too long, or values are nested too deeply"),
     ],
 )
 def test_a_line_that_is_not_an_object_is_named(raw: bytes, found: str) -> None:

@@ -19,7 +19,7 @@ def test_selectors_are_text_in_either_form() -> None:
 
 def test_nothing_cannot_be_asked_for() -> None:
     """As text, the selector that matches nothing would match everything."""
-    with pytest.raises(ValueError, match="there is nothing to ask for"):
+    with pytest.raises(ValueError, match="cannot be sent to the apiserver: skip the request"):
         selectors(NOTHING, "")
 
 
