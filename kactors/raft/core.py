@@ -22,7 +22,8 @@ This module has the state and the entry points. The rules are in one module for 
 
 Three terms go beyond the paper:
 
-* A member *protects* its leader: while it has recently heard from one, it refuses to vote.
+* With ``check_quorum``, a member *protects* its leader: while it has recently heard from one, it
+  ignores candidates.
 * A leader can therefore hold a *lease*, a time in which no other can be elected. If so configured,
   it answers reads during that time without asking a quorum.
 * A member is *recovering* if it has started with an empty disk. It may have forgotten its votes,

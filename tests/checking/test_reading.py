@@ -45,7 +45,11 @@ NESTED = "{:type :invoke, :f :cas, :value [1 2], :process 0}"
         ([PORCUPINE, "{"], "", "line 2.* not JSON"),
         ([event(), "{"], "", "line 2.* not JSON"),
         ([event(), event()], "", "line 2.* process 0 begins a second operation"),
-        ([event(), '{"type": "ok", "process": 0}'], "", "line 2.* an event has no 'f'"),
+        (
+            [event(), '{"type": "ok", "process": 0}'],
+            "",
+            "line 2.* an event has no 'f'.* give each event its client",
+        ),
         ([NESTED, NESTED], "", "line 2.* begins a second operation"),
         ([event(f="txn", value=[["append", 1, 2]])], "register", "has the step"),
         ([event(f="add")], "register", "a register has no operation add"),

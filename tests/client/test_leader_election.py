@@ -228,6 +228,7 @@ def test_a_paused_leader_does_not_act_when_it_goes_on() -> None:
 
     assert not [act for act in witness.sent if act.who == first and act.at > paused]
     assert "the effects of two leaders would go unnoticed" in "".join(machine.limits_met)
+    assert "run the controller against a real cluster" in "".join(machine.limits_met)
     assert len(witness.terms) == 2
 
 

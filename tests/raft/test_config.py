@@ -26,7 +26,10 @@ def config(**knobs: Any) -> Config:
         ({"max_append_entries": 0}, "max_append_entries is 0"),
         ({"election_ticks": 2, "heartbeat_ticks": 2}, "election_ticks 2 must be above"),
         ({"election_ticks": 10, "lease_ticks": 10}, "lease_ticks 10 must be in"),
-        ({"read_mode": ReadMode.LEASE, "check_quorum": False}, "lease reads need check_quorum"),
+        (
+            {"read_mode": ReadMode.LEASE, "check_quorum": False},
+            "need check_quorum: set check_quorum=True",
+        ),
     ],
 )
 def test_contradictions_are_refused(knobs: dict[str, Any], text: str) -> None:

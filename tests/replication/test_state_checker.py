@@ -502,5 +502,7 @@ def test_a_state_that_cannot_be_compared_is_reported() -> None:
 @pytest.mark.reports("state-not-compared")
 def test_a_factory_that_makes_no_new_machine_is_reported() -> None:
     machine = Queue()
-    with pytest.warns(UntestedWarning, match="its factory must make a new one"):
+    with pytest.warns(
+        UntestedWarning, match="its factory must make a new one at each call, so pass the class"
+    ):
         exercise(lambda: machine, hosts=("a",))
