@@ -119,9 +119,7 @@ class _World:
         # The number of writes to etcd, and its revision, up to which ``step`` has shown changes.
         self._shown_writes = 0
         self._shown_revision = 0
-        self._snapshot_pids: list[
-            int
-        ] = []  # the process ids of the snapshots that this one has forked
+        self._snapshot_pids: list[int] = []  # the snapshots that this process has forked
         # The unanswered ``forward`` commands: the virtual time to reach, and the command's number.
         self._forwards: list[tuple[int, int]] = []
         self.played = PlayedCluster(

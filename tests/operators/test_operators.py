@@ -82,7 +82,7 @@ def test_work_for_a_resource_that_is_gone_is_a_warning_if_it_needs_no_fault() ->
 
     assert result["warnings"][-1] == (
         "db-recreate: even without faults, Secret db was created after the last finalizer "
-        "of its owner had been removed; let it write only when that is needed"
+        "of its owner had been removed; change the controller so that it avoids such writes"
     )
 
 

@@ -437,7 +437,9 @@ def test_the_excuse_of_a_controller_does_not_cover_a_workload_that_needs_it():
 def test_unrelated_advice_does_not_hide_why_a_workload_is_down():
     check, objects = check_of(READ["probe-scheme"])
     result = result_with(check, objects, down={"web": "it crashes"})
-    assert "web was not tested, because it did not come up: it crashes" in result.warnings
+    advice = "correct that, or supply what it waits for"
+    expected = f"web was not tested, because it did not come up: it crashes; {advice}"
+    assert expected in result.warnings
 
 
 def in_namespace(objects, namespace):

@@ -159,7 +159,8 @@ def test_a_workload_that_the_simulation_cannot_start_makes_the_result_inconclusi
     broken = Web("broken")
     broken.container["image"] = "<your image>"
     judgement = run([*Web().objects, *broken.objects]).judgement
-    assert (judgement.verdict, judgement.reason) == ("inconclusive", "broken did not come up")
+    assert judgement.verdict == "inconclusive"
+    assert judgement.reason == "broken did not come up (the warnings say why)"
     assert any("invalid reference format" in warning for warning in judgement.warnings)
 
 

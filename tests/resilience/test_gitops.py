@@ -597,7 +597,7 @@ def test_a_file_that_flux_cannot_decode_is_a_warning(read):
     write({"ks.yaml": flux_kustomization("web", "web"), "web/all.yaml": Web().objects})
     write({"web/values.yaml": {"a": 1}, "web/data.json": "{}"})
     assert warnings_of(read("ks.yaml")).endswith(
-        "no manifests: web/values.yaml; move them, or list them in .sourceignore"
+        "no manifests: web/values.yaml; move them, or list the manifests in a kustomization.yaml"
     )
 
 

@@ -82,7 +82,7 @@ def test_the_basic_evidence_cannot_be_waived():
 def test_a_run_whose_process_has_died_prevents_a_pass_and_a_new_baseline():
     result = check(trial={"is_complete": False, "lost": [Notice("runs-lost", "it died")]})
     assert result.judgement.reason == "a run is missing"
-    assert result.why_incomplete == "not all events were run (let the check finish)"
+    assert result.why_incomplete == "not all events were run"
 
 
 @pytest.mark.reports("applications-read")
@@ -90,7 +90,9 @@ def test_a_run_whose_process_has_died_prevents_a_pass_and_a_new_baseline():
 def test_each_unread_application_has_to_be_accepted(code):
     unread = [Notice(code, f"{name} is left out", names=name) for name in ("blog", "shop")]
     partly = check(ignored=unread, accept=[unread[0].id])
-    assert partly.judgement.reason == "a part of the application was left out"
+    assert partly.judgement.reason == (
+        "a part of the application was left out (the warnings say why)"
+    )
     assert partly.why_incomplete == partly.judgement.reason
     for accept in ([one.id for one in unread], ["missing-evidence:applications-read"]):
         result = check(ignored=unread, accept=accept)
@@ -114,7 +116,9 @@ def test_an_app_of_apps_does_not_pass_with_only_its_own_workload(options):
 @pytest.mark.reports("pod-templates-ran", "operator-not-run")
 def test_an_argo_rollout_without_its_template_counts_neither_as_checked_nor_as_empty():
     objects = [*Web().objects, ROLLOUT]
-    assert check(objects).judgement.reason == "the pods of Rollout canary were not tested"
+    assert check(objects).judgement.reason == (
+        "the pods of Rollout canary were not tested (the warnings say why)"
+    )
     assert check(objects, accept=["operator-not-run:Rollout-canary"]).judgement.verdict == "held"
     with pytest.raises(InvalidScenario, match=r"cannot be checked: .*Rollout canary"):
         check([ROLLOUT])

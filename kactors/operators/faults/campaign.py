@@ -110,11 +110,12 @@ class FaultCampaign:
         # Each workload's next plan comes before any workload's next but one, unless changing
         # clusters would cost too much.
         takes_turns = len({starts.index(start) for start in starts}) <= self.stages.size
-        return sorted(
-            plans,
-            key=lambda one: (one.plan.rank, one.place * takes_turns, one.number, one.place),
-            reverse=True,
-        )
+
+        def order(planned: _Planned) -> tuple[int, ...]:
+            turn = planned.place if takes_turns else 0
+            return planned.plan.rank, turn, planned.number, planned.place
+
+        return sorted(plans, key=order, reverse=True)
 
     def _prepare_next(self, queue: deque[Workload]) -> Prepared | None:
         workload = queue.popleft()
@@ -210,8 +211,8 @@ class FaultCampaign:
         if (end := trial.ends[0]) and end.omissions.repeated:
             repeated = sorted(end.omissions.repeated)
             text = (
-                f"{workload_name}: even without faults, {'; '.join(map(' '.join, repeated))}; let "
-                "it write only when that is needed"
+                f"{workload_name}: even without faults, {'; '.join(map(' '.join, repeated))}; "
+                "change the controller so that it avoids such writes"
             )
             objects = " ".join(title for title, *_ in repeated)
             warnings.append(Notice("needless-writes", text, objects=objects))

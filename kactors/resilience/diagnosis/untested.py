@@ -58,7 +58,7 @@ def _untested_workloads(
             if label in broken:
                 text += ": correct its finding first"
             else:
-                text += f": {trial.down[label]}"
+                text += f": {trial.down[label]}; correct that, or supply what it waits for"
             yield Notice("workload-not-tested", text, workload=label, reason="down")
         elif not trial.is_complete:
             continue  # events may be missing only because the trial was interrupted

@@ -97,7 +97,7 @@ def sync_warnings(obj: Object, deployer: Deployer) -> Iterator[Notice]:
     if (has_effect or annotations.keys() & {SYNC_HOOK, SYNC_WAVE}) and not phases_of(obj):
         text = (
             f"{deployer} ignores Argo CD's annotations on these objects (if Argo CD deploys them, "
-            f"check their Application): {{names}}"
+            "check their Application): {names}"
         )
         yield Notice("ignored-input", text, input="argo-cd-annotations")
 

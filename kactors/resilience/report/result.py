@@ -35,8 +35,10 @@ from kactors.scenario.why.explanation import Explanation
 PLACEHOLDERS: Final = (
     "Do not apply this as shown: some values are redacted. --patches DIR writes the real ones."
 )
-_NOT_ALL_EVENTS: Final = "not all events were run (let the check finish)"
-_UNREAD: Final = "a part of the application was left out"
+_NOT_ALL_EVENTS: Final = "not all events were run"
+#: The end of a reason for an inconclusive verdict, whose details and remedy are in warnings.
+_SEE_WARNINGS: Final = "(the warnings say why)"
+_UNREAD: Final = f"a part of the application was left out {_SEE_WARNINGS}"
 #: The codes of the warnings that say why evidence is missing.
 _REASONS: Final = {
     "applications-read": UNREAD,
@@ -131,14 +133,14 @@ class Result:
         trial, codes = self.trial, {warning.code for warning in self.untested}
         custom = trial.installation.release.custom.workloads
         has_impacts = any(impacts for _, impacts in trial.runs)
-        doubt = (
-            f"{trial.installation.lifecycle.deployer} has failed, perhaps only in the simulation"
-        )
+        down = f"{listed(trial.down)} did not come up {_SEE_WARNINGS}"
+        deployer = trial.installation.lifecycle.deployer
+        doubt = f"{deployer} has failed, perhaps only in the simulation {_SEE_WARNINGS}"
         # A run whose process has died counts as a missing one.
         has_ended = trial.is_complete or bool(trial.lost)
         return (
-            Evidence("workloads-came-up", f"{listed(trial.down)} did not come up", not trial.down),
-            Evidence("events-ran", _NOT_ALL_EVENTS, has_ended),
+            Evidence("workloads-came-up", down, not trial.down),
+            Evidence("events-ran", f"{_NOT_ALL_EVENTS} {_SEE_WARNINGS}", has_ended),
             Evidence(
                 "workload-checked",
                 "no event applied to any workload (select other events with --event)",
@@ -147,7 +149,7 @@ class Result:
             Evidence("applications-read", _UNREAD, codes.isdisjoint(UNREAD), can_be_waived=True),
             Evidence(
                 "pod-templates-ran",
-                f"the pods of {listed(custom)} were not tested",
+                f"the pods of {listed(custom)} were not tested {_SEE_WARNINGS}",
                 not custom,
                 can_be_waived=True,
             ),

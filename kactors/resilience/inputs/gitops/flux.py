@@ -247,7 +247,7 @@ class Flux:
                 self._refuse_slip(reference, user, reference.text("kind"))
             name = f"{reference.text('kind')} {reference.text('name')}"
             absence = self._absence(reference, user, reference.text("kind"))
-            message = f"{user} takes values from {absence}"
+            message = f"{user} takes values from {absence}; add its manifest if they matter"
             self.space.warnings.append(Notice("values-not-read", message, object=user, source=name))
             return None
         self.space.redactor.add(holder.obj)
@@ -283,7 +283,7 @@ class Flux:
             if files := listed(file for file in others if file.suffix != ".json"):
                 message = (
                     f"Flux may fail on files that are no manifests: {files}; move them, or list "
-                    "them in .sourceignore"
+                    "the manifests in a kustomization.yaml"
                 )
                 self.space.warnings.append(Notice("files-not-read", message, kind="flux"))
         manifests = kustomize.build(self.space, folder, overrides, scope).manifests
