@@ -1,6 +1,25 @@
 """The findings and the warnings that several parts of a benchmark share."""
 
+from collections.abc import Iterable
+from typing import Final
+
 from kactors.evidence.notice import Notice
+
+#: The advice for the findings with each code. It is shown once, since there may be many of them.
+_REMEDIES: Final = {
+    "invalid-placement": (
+        "The figures of a run with invalid placements cannot be trusted. Check the scheduler's "
+        "plugins and configuration, and that the pods fit on the nodes."
+    ),
+    "threshold-missed": (
+        "The speed depends on the machine. Measure again on an idle one, or adapt the workload's "
+        "threshold to yours."
+    ),
+    "regression": (
+        "Look for the change since the baseline that has caused the regression. If it is intended, "
+        "write a new baseline with --json, or raise --tolerance."
+    ),
+}
 
 
 def omission(topic: str, text: str) -> Notice:
@@ -38,10 +57,16 @@ def regression(name: str, figure: str, change: object) -> Notice:
     return Notice("regression", f"regression: {name}: {change}", name=name, figure=figure)
 
 
+def remedies(findings: Iterable[Notice]) -> list[str]:
+    """Return the advice for the findings whose own texts do not say what to do."""
+    codes = {finding.code for finding in findings}
+    return [remedy for code, remedy in _REMEDIES.items() if code in codes]
+
+
 def still_waiting(count: int, first: str, reason: str) -> Notice:
     """Return the warning about the pods that have no node at the end of a replay."""
     text = (
-        f"pods that still wait at the end: {count:,}; the first is {first}: {reason}; check that "
-        "the nodes can take these pods"
+        f"pods that still wait at the end: {count:,}; the first is {first}: "
+        f"{reason.removesuffix('.')}; check that the nodes can take these pods"
     )
     return Notice("pods-still-wait", text)

@@ -82,6 +82,7 @@ def test_a_regression_that_renews_its_baseline_says_so():
 
     assert result.exit_code == 1
     assert "--accept regression:p:mean_waiting_s" in result.stderr
+    assert result.stderr.count("write a new baseline with --json, or raise --tolerance") == 1
     assert result.stderr.count("the next check will accept it") == 1
 
 
@@ -231,5 +232,6 @@ def test_a_pipe_gets_only_the_last_result():
 
 
 def test_only_an_inconclusive_replay_prints_its_verdict():
-    assert "INCONCLUSIVE: no pod was scheduled" in run(*TRACE, "--node-size=cpu=1").stderr
+    reason = "no pod was scheduled: check that there are pods, and that they fit on the nodes"
+    assert f"INCONCLUSIVE: {reason}" in run(*TRACE, "--node-size=cpu=1").stderr
     assert "held" not in run(*TRACE).stderr.lower()

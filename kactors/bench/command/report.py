@@ -7,6 +7,7 @@ from typing import Final
 
 from kactors.bench.command import workload_figures as figures
 from kactors.bench.command.line_chart import CHART_STYLE, Axis, Line, line_chart, time_axis
+from kactors.bench.notices import remedies
 from kactors.bench.results.comparison import RateComparison, Ratio
 from kactors.bench.results.histogram import PERCENTILES, Histogram
 from kactors.bench.results.plugin_times import PluginTimes
@@ -77,10 +78,9 @@ def verdict_parts(title: str, facts: str, judgement: Judgement) -> dict[str, str
         facts += tag("ul", warnings, class_="warnings")
     head = tag("h1", f"{tag('span', verdict, class_='verdict')} {escape(title)}")
     wrong = "".join(tag("li", tag("b", escape(finding.with_id))) for finding in judgement.findings)
-    return {
-        "head": tag("header", head + facts, class_=look),
-        "failures": wrong and tag("ol", wrong, class_="violations"),
-    }
+    failures = tag("ol", wrong, class_="violations") if wrong else ""
+    failures += "".join(tag("p", escape(remedy)) for remedy in remedies(judgement.findings))
+    return {"head": tag("header", head + facts, class_=look), "failures": failures}
 
 
 def _draw_workload(results: Sequence[Rounds], earlier: Earlier) -> Iterator[str]:

@@ -8,6 +8,7 @@ import attrs
 
 from kactors.bench.command.options import BenchOptions
 from kactors.bench.errors import BenchError
+from kactors.bench.notices import remedies
 from kactors.console.safe_output import is_baseline, write_baseline
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
@@ -54,15 +55,17 @@ class Session:
     def judgement(self) -> Judgement:
         """The verdict so far."""
         runner = self.options.runner
-        lack = (
-            "the time limit ended the measurement: raise --max-time"
-            if runner.out_of_time
-            else "it is incomplete"
-        )
+        if runner.out_of_time:
+            lack = "the time limit ended the measurement: raise --max-time"
+        else:
+            lack = "it is incomplete"
         evidence = (
             Evidence("measurement-finished", lack, self.complete),
             Evidence(
-                "pod-scheduled", "no pod was scheduled", self.has_scheduled, can_be_waived=True
+                "pod-scheduled",
+                "no pod was scheduled: check that there are pods, and that they fit on the nodes",
+                self.has_scheduled,
+                can_be_waived=True,
             ),
         )
         return judge(
@@ -90,7 +93,7 @@ class Session:
         for finding in self.findings:
             if not self.options.runner.acceptance.accepts(finding):
                 say(finding)
-        for line in judgement.accept_lines():
+        for line in (*remedies(judgement.findings), *judgement.accept_lines()):
             say(line)
         if judgement.reason:
             say(judgement.headline)

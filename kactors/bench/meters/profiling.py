@@ -59,7 +59,7 @@ class MeasuredCore(SchedulerCore):
         if self.config.extenders:
             text = (
                 "extenders cannot be reached, so each request to them fails: remove them from "
-                "the configuration, or use --meter live"
+                "the configuration, or measure a kube-scheduler with --scheduler"
             )
             record.warnings.append(doubt("extenders", text))
         if settings.profile:

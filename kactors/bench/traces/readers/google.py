@@ -139,7 +139,10 @@ class Tasks2011(_Histories):
                 state = "running" if "scheduled" in run else "pending" if run else "dead"
                 _, kind, values = waiting.pop(_most_likely(waiting, state))
                 if not run and kind in _ENDS:
-                    text = "the end of a task whose beginning is missing was ignored"
+                    text = (
+                        "the end of a task whose beginning is missing was ignored; add the "
+                        "earlier files to include it"
+                    )
                     self.notes.skip("no-beginning", text)
                     continue
                 if not run:
@@ -183,7 +186,10 @@ class Tasks2019(Tasks2011):
     def rows(self, row: Row, line: int) -> Iterable[Row]:
         """Keep an event, unless its task uses resources that an alloc instance has reserved."""
         if row.get("alloc_collection_id") and number_in(row, "alloc_collection_id"):
-            text = "an event of a task within an alloc was ignored; the alloc is a pod"
+            text = (
+                "an event of a task within an alloc was ignored; the alloc is a pod, so no "
+                "action is needed"
+            )
             self.notes.skip("task-in-alloc", text, line)
             return ()
         return super().rows(row, line)

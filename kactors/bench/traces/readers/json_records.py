@@ -80,7 +80,10 @@ def _of_philly_job(job: dict[str, Any], notes: Notes) -> Iterator[Row]:
     lengths = [cells.moment(end) - cells.moment(start) for start, end in times if start and end]
     still_runs = bool(times and times[-1][0] and not times[-1][1])
     if not servers or not (lengths or still_runs):
-        notes.skip("no-attempt", "a job without a recorded attempt was ignored")
+        notes.skip(
+            "no-attempt",
+            "a job without a recorded attempt was ignored; this is normal, and needs no action",
+        )
         return
     if min(lengths, default=0) < 0 or len(lengths) + still_runs < len(times):
         notes.skip(

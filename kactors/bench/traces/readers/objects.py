@@ -64,8 +64,8 @@ def replayed_pod(pod: Object, notes: Notes, line: int = 0) -> Object:
         notes.add(
             omission(
                 part,
-                f"the {part} of a pod are ignored, so expect it to fit on more nodes than in your "
-                "cluster",
+                f"the {part} of a pod are ignored, so it may be scheduled more easily than in "
+                "your cluster; allow for that in the results",
             ),
             line,
         )

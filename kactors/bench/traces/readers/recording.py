@@ -163,7 +163,11 @@ class Recording:
         elif kind == "Node":
             yield from self._of_node(obj, deleted=deleted)
         else:
-            self._notes.skip(f"kind-{kind}", f"an object of the kind {kind} was ignored", line)
+            self._notes.skip(
+                f"kind-{kind}",
+                f"an object of the kind {kind} was ignored; you can leave it out of the recording",
+                line,
+            )
 
     def _time(self, text: str | None) -> int | None:
         """Parse a time; the latest one stands for the present of the recording."""
@@ -183,7 +187,12 @@ class Recording:
             self._notes.rows.left_out["no-change"] += 1
             return
         if belongs_to_node(obj):
-            self._notes.skip("pod-of-node", "a static pod or a DaemonSet's was ignored", line)
+            self._notes.skip(
+                "pod-of-node",
+                "a static pod or a DaemonSet's was ignored, as it is tied to its node; this "
+                "needs no action",
+                line,
+            )
             self._remember(key)
             return
         if key not in self._pods:

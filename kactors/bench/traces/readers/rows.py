@@ -96,7 +96,10 @@ class Rows:
             and "priority" in layout.columns.keys() - built_in_layouts()[layout.title].columns
         )
         if self._never_preempts:
-            text = "the priorities of batch jobs order the queue, and do not preempt"
+            text = (
+                "the priorities of batch jobs order the queue, and do not preempt, so expect no "
+                "evictions"
+            )
             notes.assume("no-preemption", text)
         self._decimal_comma = decimal_comma
         self._units = {field: column.unit for field, column in layout.columns.items()}
@@ -161,7 +164,10 @@ class Rows:
         for name, patterns in self._layout.skip.items():
             for pattern in patterns:
                 if fnmatchcase(row.get(name, "").lower(), pattern):
-                    message = f"a row whose {name} is {pattern} was ignored"
+                    message = (
+                        f"a row whose {name} is {pattern} was ignored; this needs no action "
+                        "unless such rows are jobs to replay"
+                    )
                     self._skip(f"{name}={pattern}", message)
                     return ()
         notes = (note.partition(": ") for note in row.get(NOTES, "").splitlines())
@@ -171,16 +177,26 @@ class Rows:
             if text.lower() not in missing:
                 self._row[field] = text
             elif text.lower() in _UNKNOWN and field in {*self._resources, "duration", "priority"}:
-                self._assume(f"empty-{field}", f"{text} in column {name} counts as empty")
+                self._assume(
+                    f"empty-{field}",
+                    f"{text} in column {name} counts as empty; fill in the value if it matters",
+                )
         for field in self._layout.require:
             if field not in self._row:
-                message = f"a row without {self._headers.get(field, field)} was ignored"
+                message = (
+                    f"a row without {self._headers.get(field, field)} was ignored; fill in the "
+                    "value to have it replayed"
+                )
                 self._skip(f"no-{field}", message)
                 return ()
         for field, name, _ in self._sources:
             is_marked = row.get(name, "").lower() not in _EMPTY  # as missing, by a value such as -1
             if is_marked and field not in self._row and field in self._resources:
-                self._assume(f"no-{field}", f"{row[name]} in column {name} counts as no {field}")
+                self._assume(
+                    f"no-{field}",
+                    f"{row[name]} in column {name} counts as no {field}; fill in the value if it "
+                    "matters",
+                )
         event = normal_name(self._row["event"]) if "event" in self._row else ""
         if event in _ACTIONS or (self._layout.nodes and not event):
             return self._nodes(_ACTIONS.get(event, "put"))
@@ -277,7 +293,10 @@ class Rows:
                 "such as milli or percent"
             )
         if part and part < 1 < gpus:
-            self._assume("several-gpu-shares", "shares of several GPUs count as whole ones")
+            self._assume(
+                "several-gpu-shares",
+                "shares of several GPUs count as whole ones, so expect a higher demand for GPUs",
+            )
         per_pod = gpus / count if GPU in self._totals and gpus % 1 else gpus
         if 0 < per_pod <= 1 and (per_pod < 1 or (part or 1) < 1):
             share = min(ceil(per_pod * (part or 1) * 1000), 999)
@@ -299,7 +318,7 @@ class Rows:
 
     def _names(self, name: str, count: int | None) -> Sequence[str]:
         if count == 0:
-            self._skip("no-replicas", "a row with 0 replicas was ignored")
+            self._skip("no-replicas", "a row with 0 replicas was ignored; this needs no action")
         if count is None or count == 1:
             return (name,)
         return [f"{name}-{number}" for number in range(count)]
@@ -367,7 +386,9 @@ class Rows:
             )
         lifetime_ns = None if end_ns is None else end_ns - at_ns
         if duration_ns is None and lifetime_ns is None:
-            self._assume("no-end", "a pod has no duration, and runs until the end")
+            self._assume(
+                "no-end", "a pod has no duration, and runs until the end; give it one to let it end"
+            )
         return at_ns, wait_ns, duration_ns, lifetime_ns
 
     def _pods(self, given: Row) -> Iterator[Submission]:
@@ -377,7 +398,9 @@ class Rows:
             if not self._layout.family:
                 raise ValueError("this pod ends before it begins")
             # Users cannot correct a published trace.
-            self._skip("ends-too-early", "a job that ends before it begins was ignored")
+            self._skip(
+                "ends-too-early", "a job that ends before it begins was ignored; check its times"
+            )
             return
         if "node" in row:
             text = (
@@ -398,7 +421,7 @@ class Rows:
         if self._may_be_cut_off and row.get("team", "").endswith("+"):
             self._row_notes.append(_SHORTENED_TEAM)
         if count == 0:
-            self._skip("no-replicas", "a row with 0 replicas was ignored")
+            self._skip("no-replicas", "a row with 0 replicas was ignored; this needs no action")
             return
         if count is None:
             count = 0 if self._totals and not size else 1

@@ -82,7 +82,11 @@ class SacctConverter(Converter):
     def rows(self, row: Row, line: int) -> Iterable[Row]:
         """Return the row of a job that has run, with its totals."""
         if "." in row.get("jobid", "") + row.get("jobidraw", ""):
-            self.notes.skip("job-step", "a job step was ignored, as it runs within its job", line)
+            self.notes.skip(
+                "job-step",
+                "a job step was ignored, as it runs within its job; sacct -X leaves steps out",
+                line,
+            )
             return ()
         state, allocated = row.get("state", "").upper(), row.get("alloctres")
         got_nothing = allocated == "" or "0" in map(row.get, ("alloccpus", "ncpus"))
@@ -95,7 +99,11 @@ class SacctConverter(Converter):
                 and not _has_run(row)
             )
         ):
-            self.notes.skip("never-started", "a job that never started was ignored", line)
+            self.notes.skip(
+                "never-started",
+                "a job that never started was ignored; this is normal, and needs no action",
+                line,
+            )
             return ()
         row = self._without_cut_values(row, line)
         if row.get("elapsed", "").count(":") == 1:
@@ -125,26 +133,35 @@ class SacctConverter(Converter):
     def _notes_on(self, row: Row, state: str) -> Iterator[str]:
         still_ran = state.startswith(("RUNNING", "SUSPENDED")) or row.get("end") == "Unknown"
         if still_ran and row.keys() & {"elapsed", "elapsedraw"}:
-            yield "still-ran: a job that still ran counts with its time so far"
+            yield (
+                "still-ran: a job that still ran counts with its time so far; export again later "
+                "to get its whole duration"
+            )
         if state.startswith(("REQUEUED", "RESIZING")):
             yield (
                 "requeued: a job that was requeued or resized counts once for each Submit that it "
-                "has"
+                "has, so expect more jobs than there are job IDs"
             )
         eligible = row.get("eligible", "")
         if eligible.lower() not in _NO_TIME and eligible > row.get("submit", ""):
-            yield "eligible: a job arrives at Submit, although it had to wait until Eligible"
+            yield (
+                "eligible: a job arrives at Submit, although it had to wait until Eligible, so "
+                "expect it to start sooner than it did"
+            )
         self._cluster = self._cluster or row.get("cluster", "")
         if row.get("cluster", "") not in {"", self._cluster}:
             other = row["cluster"]
-            yield f"clusters: a job of the cluster {other} shares the nodes with {self._cluster}"
+            yield (
+                f"clusters: a job of the cluster {other} shares the nodes with {self._cluster}; "
+                "export one cluster with sacct -M"
+            )
         for name in _tres(row.get("alloctres") or row.get("reqtres", "")):
             if not _KNOWN_TRES.fullmatch(name):
-                yield f"no-{name}: the resource {name} is ignored"
+                yield f"no-{name}: the resource {name} is ignored, so expect no job to wait for it"
         for part in filter(None, (row.get("allocgres") or row.get("reqgres", "")).split(",")):
             if not _GPU_NAMES & {*part.split(":")[:2]} and part != "(null)":
                 name = part.removeprefix("gres:").partition(":")[0]
-                yield f"no-{name}: the resource {name} is ignored"
+                yield f"no-{name}: the resource {name} is ignored, so expect no job to wait for it"
 
 
 def _has_run(row: Row) -> bool:

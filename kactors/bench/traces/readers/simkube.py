@@ -109,7 +109,10 @@ class SimKubeTrace:
             if workload := self._workloads.pop(_owner(obj), None):
                 yield from self._scale(_owner(obj), workload, 0, now_ns)
             else:
-                text = "the deletion of an object that is not replayed was ignored"
+                text = (
+                    "the deletion of an object that is not replayed was ignored; this needs no "
+                    "action"
+                )
                 self._skip("deletion", text)
 
     def _skip(self, topic: str, text: str) -> None:
@@ -124,7 +127,10 @@ class SimKubeTrace:
         part = field(obj, *filter(None, paths[0].split("/")))
         template = field(part, "template", default=part)  # SimKube's path of a ReplicaSet is /spec
         if kind == "DaemonSet" or len(paths) > 1 or not field(template, "spec", "containers"):
-            text = f"the pods of a {kind} cannot be derived, so it was ignored"
+            text = (
+                f"the pods of a {kind} cannot be derived, so it was ignored, and the nodes have "
+                "more room than in your cluster"
+            )
             self._skip(f"kind-{kind}", text)
             return
         metadata = {**obj["metadata"], "labels": field(template, "metadata", "labels")}
@@ -139,7 +145,10 @@ class SimKubeTrace:
             self._notes.assume("no-lifecycle", text)
         workload = self._workloads.setdefault(owner, _Workload(pod))
         if workload.pod != pod and workload.arrivals:
-            text = "a rollout replaces all pods of a workload at once"
+            text = (
+                "a rollout replaces all pods of a workload at once, so expect a sharper peak "
+                "than in your cluster"
+            )
             self._notes.assume("instant-rollout", text)
             yield from self._scale(owner, workload, 0, now_ns)
         workload.pod, count = pod, _replicas(obj)
@@ -168,7 +177,10 @@ class SimKubeTrace:
             by_hash = self._lifetimes.get(owner) or {}
             lives = [life for lives in by_hash.values() for life in lives if life != "Empty"]
             if not lives:
-                text = "a workload has no recorded pods; only its replicas are replayed"
+                text = (
+                    "a workload has no recorded pods; only its replicas are replayed, so check "
+                    "that the recording is complete"
+                )
                 self._notes.assume("only-replicas", text)
                 yield from derived
             times = sorted(templates)

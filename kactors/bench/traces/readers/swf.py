@@ -46,7 +46,10 @@ class SwfConverter(Converter):
         self._first_start = self._first_start or start
         self._shift = str(start - self._first_start)
         if start != self._first_start:
-            text = f"its UnixStartTime shifts its jobs by {self._shift} seconds"
+            text = (
+                f"its UnixStartTime shifts its jobs by {self._shift} seconds; check that the "
+                "files are meant to be replayed together"
+            )
             self.notes.assume("start-time", text)
 
     def rows(self, row: Row, line: int) -> Iterable[Row]:
@@ -69,7 +72,11 @@ class SwfConverter(Converter):
             and row["run_time"] == "0"
             and row["allocated_processors"] in {"0", "-1"}
         ):
-            self.notes.skip("never-started", "a job that never started was ignored", line)
+            self.notes.skip(
+                "never-started",
+                "a job that never started was ignored; this is normal, and needs no action",
+                line,
+            )
             return ()
         return (row,)
 
@@ -102,7 +109,10 @@ class SwfConverter(Converter):
         if not 0 < count <= PODS_MAX:
             return
         header = "the header" if len(self._machines) == 1 else "the header with the largest machine"
-        text = f"{header} gives the nodes: {count:,}, with {processors:,} processors in all"
+        text = (
+            f"{header} gives the nodes: {count:,}, with {processors:,} processors in all; to use "
+            "others, give --nodes and --node-size"
+        )
         self.notes.assume("nodes-of-header", text)
         cores, larger = divmod(processors, count)
         for number in range(count):

@@ -75,7 +75,11 @@ class Table:
         for line, above in enumerate(self.head[: self._start], 1):
             if above.strip("\n\t ,;") and not (above.startswith("sep=") or self._is_remark(above)):
                 notes.rows.read += 1
-                notes.skip("above-header", "a line above the header was ignored", line)
+                notes.skip(
+                    "above-header",
+                    "a line above the header was ignored; check that it is not a job",
+                    line,
+                )
         self.decimal_comma = self._delimiter == ";"
         self.is_spaced = self._delimiter == " "
         rows = (text for text in self.head[self._start :] if not _MARKED.match(text))
@@ -220,14 +224,14 @@ class Table:
 
     def _count_comment(self) -> None:
         self._notes.rows.read += 1
-        self._notes.skip("comment", "a comment was ignored", self.line)
+        self._notes.skip("comment", "a comment was ignored; this needs no action", self.line)
 
     def _cells_of_sacct(self) -> Iterator[list[str]]:
         lines = SacctLines(self.names, {*self.layout.used()})
         self.line += 1
         for record in lines.records(chain(self.head[self._start + 1 :], self._rest)):
             if "\n" in record.strip():
-                text = "a text of a job continues in the next line"
+                text = "a text of a job continues in the next line; check that no job is missing"
                 self._notes.assume("continued-line", text, self.line)
             if self._is_comment(record):
                 self._count_comment()
@@ -302,14 +306,14 @@ class Table:
             notes.rows.read += 1
             if self._is_swf and self._delimiter.isspace() and any(texts[len(names) :]):
                 text = (
-                    f"the fields after the first {len(names)} are ignored; name them in the "
-                    "header, or quote values that contain the separator"
+                    f"the fields after the first {len(names)} are ignored, as SWF defines no "
+                    "more; check that the file is in this format"
                 )
                 notes.add(omission("extra-fields", text), self.line)
                 del texts[len(names) :]
             named = dict(zip(names, texts, strict=False))
             if totals.are_in(named):
-                notes.skip("totals", "a row of totals was ignored", self.line)
+                notes.skip("totals", "a row of totals was ignored; this needs no action", self.line)
             elif any(texts[len(names) :]):
                 remedy = "put values that contain the delimiter in quotation marks"
                 if self.layout.family == "sacct":  # which cannot quote
@@ -326,7 +330,11 @@ class Table:
                     notes.assume("short-row", note, self.line)
                 if totals.is_labelled(named):
                     note = "a row is named like totals, but is not the sum of those above it"
-                    notes.assume("not-totals", f"{note}, so it is replayed", self.line)
+                    notes.assume(
+                        "not-totals",
+                        f"{note}, so it is replayed; remove it if it is not a job",
+                        self.line,
+                    )
                 yield named
 
     def _is_header(self, texts: Sequence[str]) -> bool:
