@@ -57,10 +57,11 @@ def forward(duration: float, data: Path) -> None:
 @click.argument("duration", type=DURATION)
 @play_data_option
 def back(duration: float, data: Path) -> None:
-    """Take the cluster back by DURATION.
+    """Take the cluster back in time by DURATION.
 
-    The cluster returns to its state at that time, and everything since is discarded. Connections
-    are closed, as after a restart of the API server, so clients with watches list again.
+    DURATION is a time such as 90s, 10m or 1h30m. The cluster returns to its state at that time, and
+    everything since is discarded. Connections are closed, as after a restart of the API server, so
+    clients with watches list again.
     """
     echo(line_of(ask(data, "back", seconds=duration)))
 
@@ -68,7 +69,7 @@ def back(duration: float, data: Path) -> None:
 @click.command()
 @play_data_option
 def stop(data: Path) -> None:
-    """Stop time.
+    """Stop the cluster's time, until `kactors play go`.
 
     The API still answers: each request advances time by the milliseconds that it needs.
     """
@@ -78,7 +79,7 @@ def stop(data: Path) -> None:
 @click.command()
 @play_data_option
 def go(data: Path) -> None:
-    """Resume time after a stop."""
+    """Resume time after `kactors play stop` or `step`."""
     echo(line_of(ask(data, "go")))
 
 
@@ -161,9 +162,10 @@ def why(pod: str, namespace: str, data: Path) -> None:
 def fault(description: str, seconds: float | None, data: Path) -> None:
     """Inject a fault now.
 
-    DESCRIPTION is written as in scenarios. Hosts are m1, m2, ... for control plane nodes and n1,
-    n2, ... for worker nodes; @leader is the host of etcd's leader. A zone, such as zone-a, stands
-    for all of its hosts.
+    DESCRIPTION is a fault with its arguments; `kactors list faults` explains them all. Hosts are
+    m1, m2, ... for control plane nodes and n1, n2, ... for worker nodes; @leader is the host of
+    etcd's leader. A zone, such as zone-a, stands for all of its hosts. Without --for, the fault
+    lasts until `kactors play heal`.
 
     Examples:
       kactors play fault 'Crash("n3")'
@@ -185,10 +187,10 @@ def heal(data: Path) -> None:
 @click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
 @play_data_option
 def save(file: Path, data: Path) -> None:
-    """Save the session as a scenario in FILE.
+    """Save the session in FILE as a scenario, which is a repeatable test.
 
-    The file contains the faults and kubectl's writes with their times, and goals to fill in. Run
-    it with `kactors run FILE`.
+    The file contains the faults and kubectl's writes with their times. Fill in its goals, which are
+    the conditions that the test checks, and run it with `kactors run FILE`.
     """
     text = ask(data, "save", name=file.stem.replace("_", "-"))
     try:
@@ -203,7 +205,7 @@ def save(file: Path, data: Path) -> None:
 @click.argument("number", default="0")
 @play_data_option
 def incident(number: str, data: Path) -> None:
-    """Rehearse another incident.
+    """Start another outage whose cause you have to find and fix.
 
     The cluster must have been started with --incident, and is made healthy first. NUMBER selects
     one of the ten incidents; without it, a random one is chosen.
