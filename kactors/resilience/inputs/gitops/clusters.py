@@ -17,7 +17,8 @@ from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.gitops import kustomize
 from kactors.resilience.inputs.gitops.fields import Manifest
-from kactors.resilience.inputs.gitops.flux import BOOTSTRAP_SOURCE, Flux
+from kactors.resilience.inputs.gitops.flux import Flux
+from kactors.resilience.inputs.gitops.flux_references import BOOTSTRAP_SOURCE
 from kactors.resilience.inputs.gitops.repository import Repository, shortened
 from kactors.resilience.inputs.gitops.variables import is_unknown
 from kactors.resilience.inputs.gitops.workspace import Workspace, manifests_of
