@@ -82,7 +82,7 @@ def test_the_basic_evidence_cannot_be_waived():
 def test_a_run_whose_process_has_died_prevents_a_pass_and_a_new_baseline():
     result = check(trial={"is_complete": False, "lost": [Notice("runs-lost", "it died")]})
     assert result.judgement.reason == "a run is missing"
-    assert result.why_incomplete == "not all events were run"
+    assert result.why_incomplete == "not all events were run (the warnings say why)"
 
 
 @pytest.mark.reports("applications-read")
@@ -153,7 +153,9 @@ def test_jsonnet_counts_as_unread_unless_argo_cd_excludes_it(read, exclude, code
 @pytest.mark.reports("deployer-succeeded", "deployer-failed")
 def test_a_doubtful_failure_of_helm_has_to_be_accepted():
     trial = {"failures": [("install", Failure("refused", "install", ROLLOUT, "no such kind"))]}
-    assert check(trial=trial).judgement.reason == "Helm has failed, perhaps only in the simulation"
+    assert check(trial=trial).judgement.reason == (
+        "Helm has failed, perhaps only in the simulation (the warnings say why)"
+    )
     assert check(trial=trial, accept=["deployer-failed"]).judgement.verdict == "held"
 
 

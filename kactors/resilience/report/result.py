@@ -35,9 +35,9 @@ from kactors.scenario.why.explanation import Explanation
 PLACEHOLDERS: Final = (
     "Do not apply this as shown: some values are redacted. --patches DIR writes the real ones."
 )
-_NOT_ALL_EVENTS: Final = "not all events were run"
 #: The end of a reason for an inconclusive verdict, whose details and remedy are in warnings.
 _SEE_WARNINGS: Final = "(the warnings say why)"
+_NOT_ALL_EVENTS: Final = f"not all events were run {_SEE_WARNINGS}"
 _UNREAD: Final = f"a part of the application was left out {_SEE_WARNINGS}"
 #: The codes of the warnings that say why evidence is missing.
 _REASONS: Final = {
@@ -140,7 +140,7 @@ class Result:
         has_ended = trial.is_complete or bool(trial.lost)
         return (
             Evidence("workloads-came-up", down, not trial.down),
-            Evidence("events-ran", f"{_NOT_ALL_EVENTS} {_SEE_WARNINGS}", has_ended),
+            Evidence("events-ran", _NOT_ALL_EVENTS, has_ended),
             Evidence(
                 "workload-checked",
                 "no event applied to any workload (select other events with --event)",

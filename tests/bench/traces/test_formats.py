@@ -107,7 +107,10 @@ def test_swf_jobs_have_their_allocated_processors_or_else_the_requested_ones(tmp
 
     assert pods[0] == ("1", 0, 100, None, 2, 2, 0)
     assert [(pod[0], pod[4]) for pod in pods[1:]] == [("2-0", 3), ("2-1", 3), ("2-2", 3)]
-    assert "a row without run_time was ignored (line 3)" in notes
+    assert (
+        "a row without run_time was ignored; fill in the value to have it replayed (line 3)"
+        in notes
+    )
 
 
 @pytest.mark.parametrize("column", ["user", "12"])
@@ -242,8 +245,11 @@ def test_invalid_values_of_alibaba_2018_are_not_taken_for_numbers(tmp_path):
     pods, notes = read(tmp_path, content)
 
     assert pods == [("j_1", 0, None, None, 0.5, 0, 0)]
-    assert "a row without start_time was ignored (line 2)" in notes
-    assert "ends before it begins was ignored (line 3)" in notes
+    assert (
+        "a row without start_time was ignored; fill in the value to have it replayed (line 2)"
+        in notes
+    )
+    assert "ends before it begins was ignored; check its times (line 3)" in notes
 
 
 HASH = "A" * 43 + "="

@@ -218,7 +218,7 @@ def test_an_swf_job_that_was_cancelled_while_it_waited_is_ignored(tmp_path):
     pods, notes = read(tmp_path, swf_row(1, 0, -1, 4, status=5) + swf_row(2, 0, 1, status=5))
 
     assert [pod[0] for pod in pods] == ["2"]
-    assert "never started was ignored (line 1)" in notes
+    assert "never started was ignored; this is normal, and needs no action (line 1)" in notes
 
 
 @pytest.mark.parametrize("options", [{"pods": 1}, {"until_ns": SECOND}])

@@ -53,8 +53,9 @@ def test_a_file_maps_columns_and_leaves_out_rows(tmp_path):
     pods, notes = read(tmp_path, content, trace_format=mapped(tmp_path, MAPPING))
 
     assert pods == PODS
-    assert "a row without len was ignored (line 3)" in notes
-    assert "a row whose state is cancel* was ignored (line 4)" in notes
+    assert "a row without len was ignored; fill in the value to have it replayed (line 3)" in notes
+    advice = "this needs no action unless such rows are jobs to replay"
+    assert f"a row whose state is cancel* was ignored; {advice} (line 4)" in notes
 
 
 def test_a_file_without_a_header_is_mapped_by_names_or_by_numbers(tmp_path):

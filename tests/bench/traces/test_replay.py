@@ -408,7 +408,9 @@ def test_an_amount_that_is_marked_as_missing_is_a_warning(tmp_path):
         tmp_path, "M1,1,j_1,1,Terminated,10,20,100,-1\nM2,1,j_1,1,Terminated,9,20,100,1\n"
     )
 
-    assert notes.endswith("-1 in column plan_mem counts as no memory (line 1)")
+    assert notes.endswith(
+        "-1 in column plan_mem counts as no memory; fill in the value if it matters (line 1)"
+    )
 
 
 @pytest.mark.parametrize("second", [10, 11])

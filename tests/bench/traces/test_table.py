@@ -106,13 +106,13 @@ def test_what_is_ignored_is_reported(tmp_path):
     pods, notes = read(tmp_path, content)
 
     assert pods == PODS
-    assert "above the header was ignored (line 1)" in notes
+    assert "above the header was ignored; check that it is not a job (line 1)" in notes
     assert "these columns are ignored: owner" in notes
     assert (
         "shorter than the header; its last cells count as empty, so check that the file is "
         "complete (2 times, first in line 3)" in notes
     )
-    assert "a comment was ignored (line 5)" in notes
+    assert "a comment was ignored; this needs no action (line 5)" in notes
 
 
 @pytest.mark.parametrize("column", ["job_name", "restart_count"])
@@ -134,7 +134,7 @@ def test_what_spreadsheets_add_is_reported(tmp_path):
     pods, notes = read(tmp_path, "arrival,duration,cpu\n46095.25,inf,1\n46095.75,1,1\nTotal,1\n")
 
     assert [pod[1:3] for pod in pods] == [(0, None), (0.5, 1)]
-    assert "a row of totals was ignored (line 4)" in notes
+    assert "a row of totals was ignored; this needs no action (line 4)" in notes
     assert "end the names of their columns with _days" in notes
     assert read(tmp_path, "arrival_days,cpu\n46095.25,1\n46095.75,1\n")[0][1][1] == 43200
 
@@ -245,7 +245,10 @@ def test_alibaba_2020_has_no_header(tmp_path):
     pods, notes = read(tmp_path, tarred(tasks.encode()), f"{job},T4,96,512,2\n")
 
     assert pods == [(f"{job}-{number}", 0, 2, None, 6, 2, 1) for number in range(2)]
-    assert "a row without start_time was ignored (line 2)" in notes
+    assert (
+        "a row without start_time was ignored; fill in the value to have it replayed (line 2)"
+        in notes
+    )
 
 
 def test_alibaba_2025_has_pods_from_before_and_after_the_trace(tmp_path):
@@ -286,7 +289,7 @@ def test_one_date_with_a_single_reading_settles_the_order_of_day_and_month(tmp_p
 def test_a_number_that_is_not_known_gives_a_warning(tmp_path):
     _, notes = read(tmp_path, PLAIN.replace("0.5", "NaN").encode())
 
-    assert "NaN in column cpu counts as empty (line 2)" in notes
+    assert "NaN in column cpu counts as empty; fill in the value if it matters (line 2)" in notes
 
 
 def test_a_key_that_no_label_can_have_is_an_error(tmp_path):
