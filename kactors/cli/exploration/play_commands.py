@@ -187,7 +187,7 @@ def heal(data: Path) -> None:
 @click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
 @play_data_option
 def save(file: Path, data: Path) -> None:
-    """Save the session in FILE as a scenario, which is a repeatable test.
+    """Save the session in FILE as a scenario (a repeatable test).
 
     The file contains the faults and kubectl's writes with their times. Fill in its goals, which are
     the conditions that the test checks, and run it with `kactors run FILE`.
