@@ -17,7 +17,8 @@ from tests.pytest_plugin.inner_runs import WITHOUT_LITERALS
 from tests.seeds import usually
 
 GUIDE = (GUIDES / "entities.md").read_text(encoding="utf-8")
-CARTS, TEST, SHOP, EXPIRY, MERGE = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
+CARTS, TEST, EXPIRY, MERGE = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
+SHOP = (GUIDES / "carts" / "shop.py").read_text(encoding="utf-8")
 
 
 def test_the_carts_have_at_most_thirty_lines():

@@ -1,17 +1,19 @@
 """The guide to overload: its recipes fail and their remedies hold."""
 
 import re
-from pathlib import Path
 
 import pytest
 
+from tests.guides.programs import GUIDES
 from tests.seeds import usually
 
-GUIDE = (Path(__file__).parents[2] / "docs" / "guides" / "overload.md").read_text(encoding="utf-8")
+GUIDE = (GUIDES / "overload.md").read_text(encoding="utf-8")
 RECIPES = {
     re.findall(r'name="([\w-]+)"', block)[0]: block
     for block in re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
 }
+for path in sorted((GUIDES / "overload").glob("*.py")):
+    RECIPES[path.stem] = path.read_text(encoding="utf-8")
 
 
 def test_there_are_five_recipes_of_twenty_lines() -> None:
