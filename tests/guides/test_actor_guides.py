@@ -1,5 +1,6 @@
 """The pages on actors, asyncio, transports and hypothesis do what they say."""
 
+import asyncio
 import re
 import sys
 from functools import cache
@@ -10,6 +11,8 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis.stateful import run_state_machine_as_test
 
+from kactors.actors import LiveWorld
+from kactors.runtime import sleep_forever, start_guest_run
 from kactors.testing.actors import fault_plans, seeds
 from tests.guides.programs import GUIDES, TUTORIAL, with_diffs
 
@@ -33,8 +36,31 @@ def names_of(guide: str) -> dict[str, Any]:
     return names
 
 
-def test_the_shop_runs_live_simulated_and_in_a_guest_run() -> None:
-    assert {"main", "world", "with_guest"} <= names_of("asyncio_host").keys()
+def test_the_shop_runs_live_and_simulated() -> None:
+    assert {"main", "world"} <= names_of("asyncio_host").keys()
+
+
+def test_the_shelf_uses_asyncio_in_a_guest_run() -> None:
+    guide = names_of("asyncio_host")
+
+    async def on_trio(ready: asyncio.Future) -> None:
+        async with LiveWorld() as world:
+            back = world.add_host("back")
+            back.deploy(guide["Shelf"], "shelf")
+            ready.set_result(back.system.ref("back/shelf"))
+            await sleep_forever()
+
+    async def with_guest() -> Any:
+        ready = asyncio.get_running_loop().create_future()
+        guest = start_guest_run(on_trio, ready)
+        try:
+            shelf = await ready
+            return await guest.call(shelf.request, guide["Deliver"]("pears"))
+        finally:
+            guest.cancel()
+            await asyncio.gather(guest, return_exceptions=True)
+
+    assert asyncio.run(with_guest()) == guide["Stock"](1)
 
 
 def test_a_process_shuts_down_waits_for_room_and_is_traced() -> None:
