@@ -60,7 +60,7 @@ def test_extremes_go_together(knobs: dict[str, Any]) -> None:
         ("client.page_size", 0, "client.page_size = 0 is refused"),
         ("cloud.failure", 1.5, "cloud.failure = 1.5 is refused: .* from 0 to 1"),
         ("cloud.seconds", (2.0, 1.0), "give the shortest and the longest time"),
-        ("scheduler.ties", "last", "say 'first' or 'random'"),
+        ("scheduler.ties", "last", "use 'first' or 'random'"),
         ("node-lifecycle.grace.no_such", 1, "node-lifecycle.grace.no_such = 1 is refused"),
         ("node-lifecycle.monitor_period", 0, "node-lifecycle.monitor_period = 0 is refused"),
         ("node-lifecycle.no_such", 1, "give one of node-lifecycle.grace, node-lifecycle.rates"),

@@ -179,7 +179,7 @@ async def skip_if_late(world):
 def test_seeds_that_skip_are_counted_and_hide_no_later_failure():
     with pytest.warns(UntestedWarning, match=r"skipped itself with \d+ of 50 seeds") as caught:
         simulate(seeds=50)(skip_if_late)()
-    late = int(str(caught[0].message).rpartition("seed ")[2].split()[0])
+    late = int(str(caught[0].message).rpartition("seed ")[2].partition(".")[0])
 
     with called_with(seed=late):
         failure_of(skip_if_late, pytest.skip.Exception, seeds=1)
