@@ -1,8 +1,13 @@
-"""The rolling digest of a run: equal digests mean equal runs.
+"""The digest of a simulated run: a hash that is equal for two runs only if they did the same.
 
-Every delivered message is one event: time, sequence number, source, target, payload. A
-checkpoint every few thousand events narrows a difference down to one interval, which a
-second run can then keep and compare event by event: see `kactors.evidence.compare`.
+A run with the same seed must repeat exactly, and comparing digests checks that. The simulated
+network adds each delivered message to a `Digest` as one *event*: its time, sequence number, source,
+target and payload. The time is *true time*, the simulation's own clock, which no fault changes.
+
+Keeping all events would take too much memory. So the digest stores a *checkpoint*, its value so
+far, every few thousand events. If two runs differ, their checkpoints show the interval with the
+first difference. Both are then run again, and keep the events of only that interval, which
+`kactors.evidence.compare` compares one by one.
 """
 
 import hashlib
@@ -15,12 +20,16 @@ from kactors.evidence.errors import WindowError
 from kactors.interpreter import classes
 
 Name = tuple[str, str]
-"""The source or target of a message: a host and a name on it."""
+"""The source or target of a message: a host and the name of an actor on it."""
 
+#: An event's time, sequence number, number of the source, number of the target, and payload size.
 _HEADER = struct.Struct(">qQIII")
-_BATCH = 512
-_SIZE = 16
+#: The number of byte strings that are collected before they are hashed together.
+_PENDING_MAX = 512
+_DIGEST_BYTES = 16
+#: The number of names at which their table is cleared, so that it does not grow with every actor.
 _NAMES_MAX = 2048
+#: A payload up to this size is always hashed in full; see ``brief`` in `Digest.add`.
 _SHORT_BYTES = 128
 
 
@@ -57,6 +66,9 @@ class Digest:
         keep: the range ``(begin, end)`` of events to store, counted from 0, for the comparison with
             another run.
 
+    Attributes:
+        kept: the stored events of that range.
+
     Raises:
         WindowError: ``every`` is not positive, or ``keep`` ends before it begins.
     """
@@ -81,7 +93,7 @@ class Digest:
         self._every = every
         self._keep = keep
         self._events = 0
-        self._hash = hashlib.blake2b(digest_size=_SIZE)
+        self._hash = hashlib.blake2b(digest_size=_DIGEST_BYTES)
         # Headers and payloads that the hash has not seen yet; hashing in batches
         # costs a third of hashing one by one.
         self._pending: list[bytes] = []
@@ -117,31 +129,33 @@ class Digest:
         """Add an event to the digest.
 
         Args:
-            brief: whether a long payload enters as its CRC-32C, which takes a tenth of the time of
-                hashing it. Not for bytes of programs: all data that ends with its own CRC has the
-                same one.
+            brief: whether to hash only the CRC-32C of a long payload, which is ten times as fast.
+                Do not use it for bytes that a program under test has sent. These may end with their
+                own CRC, and all such data has the same CRC, so differences would go unnoticed.
         """
+        # This runs for every message, so the usual case calls no other method of this class.
         names = self._names
         try:
             from_number = names[source]
             to_number = names[target]
         except KeyError:
-            if len(names) >= _NAMES_MAX:  # or it would keep the name of every actor that has lived
+            if len(names) >= _NAMES_MAX:
+                # Equal runs clear the table at the same event, so their digests stay equal.
                 names.clear()
             from_number = self._number(source)
             to_number = self._number(target)
         pending = self._pending
-        pending += (
+        pending += (  # extends `self._pending` in place
             _HEADER.pack(time_ns, sequence, from_number, to_number, len(payload)),
             crc32c(payload).to_bytes(4) if brief and len(payload) > _SHORT_BYTES else payload,
         )
-        if len(pending) > _BATCH:
+        if len(pending) > _PENDING_MAX:
             self._hash.update(b"".join(pending))
             pending.clear()
         if self._keep is not None and self._keep[0] <= self._events < self._keep[1]:
             self.kept.append(DigestEvent(time_ns, sequence, source, target, payload))
         self._events = events = self._events + 1
-        if not events % self._every:
+        if events % self._every == 0:
             self._checkpoints.append(Checkpoint(events, self.hexdigest()))
 
     def hexdigest(self) -> str:
@@ -152,11 +166,12 @@ class Digest:
         return self._hash.hexdigest()
 
     def _number(self, name: Name) -> int:
-        """Return the number of an address, which is added to the digest on first use."""
+        """Return the number that stands for a name; on first use, add the name to the digest."""
         number = self._names.get(name)
         if number is None:
             number = self._names[name] = len(self._names)
             for part in name:
                 text = part.encode()
+                # The length keeps ("ab", "c") distinct from ("a", "bc").
                 self._pending += (len(text).to_bytes(4, "big"), text)
         return number

@@ -1,4 +1,15 @@
-"""Findings and warnings as values: a stable code, fields and a text (ADR 53)."""
+"""Findings and warnings, each with a text for people and a stable id for programs.
+
+A *finding* says that the system under test has violated something. A *warning* says that a test has
+left something untested. Both are a `Notice`, which has a *code* for its kind, *fields* for its
+cause, and a text. The code and the values of the fields form its *id*, such as
+``goal-violated:web-is-up``.
+
+A failure that occurs with many seeds has one cause, so it must have one id, although its texts
+differ. Reports group notices by id, and ``--accept ID`` marks a cause as known, so that it does not
+fail a command. Users store ids in their files, so codes and fields must not change between
+releases. Texts may change. docs/reference/codes.md lists the codes, and ADR 53 has the reasons.
+"""
 
 import re
 from collections.abc import Callable, Iterable
@@ -7,12 +18,15 @@ from hashlib import sha256
 from typing import Any, Final, Self
 
 #: An id has only characters that need no quotes in a shell. Colons separate its parts.
-_UNFIT: Final = re.compile(r"[^A-Za-z0-9_./@=+-]+")
-_PART_LENGTH_MAX: Final = 60
+_NOT_ALLOWED_IN_ID: Final = re.compile(r"[^A-Za-z0-9_./@=+-]+")
+_ID_PART_LENGTH_MAX: Final = 60
+
+# The remaining constants are for `without_details`.
 _WORDS_MAX: Final = 14
-_LENGTH_MAX: Final = 1000
-#: Values in quotes or brackets, and the end of a shortened list.
+_SCANNED_LENGTH_MAX: Final = 1000
+#: Values in quotes or brackets, and the end of a shortened list ("and 12 more").
 _VALUES: Final = re.compile(r"""(?<!\w)b?('[^']*'|"[^"]*")|\[.*\]|\{.*\}|<.*>|and [\d,]+ more""")
+#: A word without digits; it may have hyphens and apostrophes inside.
 _WORD: Final = re.compile(r"[^\W\d]+(?:['-][^\W\d]+)*")
 
 
@@ -45,13 +59,15 @@ class Notice(str):
         return notice
 
     def __reduce__(self) -> tuple[Any, ...]:
+        # `pickle` and `copy` pass only positional arguments, so the fields are bound beforehand.
         return partial(Notice, **self.fields), (self.code, str(self))
 
     @property
     def id(self) -> str:
         """The name of the cause for ``--accept``: the code and the values of the fields."""
         parts = [_id_part(value) for value in self.fields.values()]
-        # One part stays even if it is empty, because a bare code accepts all of its causes.
+        # Empty parts at the end are left out, but one stays: `--accept CODE` without a colon would
+        # accept every cause with this code, and not only this one.
         while len(parts) > 1 and not parts[-1]:
             parts.pop()
         return ":".join((self.code, *parts))
@@ -76,7 +92,7 @@ class Notice(str):
         return Notice(self.code, mask(self), **fields)
 
     def as_json(self) -> dict[str, Any]:
-        """Return the JSON object; see the manual."""
+        """Return the notice as it appears in the JSON output of commands."""
         return {"id": self.id, "code": self.code, "fields": self.fields, "text": str(self)}
 
     @classmethod
@@ -86,12 +102,15 @@ class Notice(str):
 
 
 def _id_part(value: str) -> str:
-    """Return a field's value for an id; a digest stands for whatever has to be left out."""
+    """Return a field's value as a part of an id, with hyphens instead of spaces.
+
+    If characters have to be left out, a hash is appended, so that different values stay distinct.
+    """
     part = "-".join(value.split())
-    if len(part) <= _PART_LENGTH_MAX and not _UNFIT.search(part):
+    if len(part) <= _ID_PART_LENGTH_MAX and not _NOT_ALLOWED_IN_ID.search(part):
         return part
-    words = "-".join(_UNFIT.sub(" ", value).split())
-    return f"{words[:_PART_LENGTH_MAX]}-{short_digest(value)}".lstrip("-")
+    words = "-".join(_NOT_ALLOWED_IN_ID.sub(" ", value).split())
+    return f"{words[:_ID_PART_LENGTH_MAX]}-{short_digest(value)}".lstrip("-")
 
 
 def short_digest(text: str) -> str:
@@ -100,9 +119,16 @@ def short_digest(text: str) -> str:
 
 
 def joint_fields(causes: Iterable[dict[str, str]]) -> dict[str, str]:
-    """Return the fields for causes that are raised as one, so that no accepted one hides others."""
+    """Return the fields of one notice that reports several causes, given the fields of each.
+
+    These are the fields of the first cause in sorted order, and a hash of the other causes. Without
+    that hash, accepting the first cause would also hide the others.
+    """
     first, *others = sorted({tuple(fields.items()) for fields in causes})
-    return dict(first, others=short_digest(repr(others))) if others else dict(first)
+    joint = dict(first)
+    if others:
+        joint["others"] = short_digest(repr(others))
+    return joint
 
 
 def as_warning(text: str) -> Notice:
@@ -113,7 +139,13 @@ def as_warning(text: str) -> Notice:
 
 
 def as_finding(text: str, subject: str, signature: str) -> Notice:
-    """Return a violation from users' code, which may be a plain string, as a notice."""
+    """Return a violation from users' code, which may be a plain string, as a notice.
+
+    Args:
+        text: the description of the violation.
+        subject: the name of the thing that was checked.
+        signature: a short text that is the same for all violations with this cause.
+    """
     if isinstance(text, Notice):
         return text
     return Notice("violation", text, subject=subject, signature=signature)
@@ -126,6 +158,7 @@ def without_details(message: str) -> str:
         >>> without_details("order o-17 of 'ann' was charged 2 times: [4, 4]")
         'order of was charged times'
     """
-    line = _VALUES.sub(" ", message[:_LENGTH_MAX].strip().partition("\n")[0])
-    words = (word.strip(".,:;!?()") for word in line.split())
-    return " ".join([word for word in words if _WORD.fullmatch(word)][:_WORDS_MAX])
+    first_line = message[:_SCANNED_LENGTH_MAX].strip().partition("\n")[0]
+    tokens = [token.strip(".,:;!?()") for token in _VALUES.sub(" ", first_line).split()]
+    words = [token for token in tokens if _WORD.fullmatch(token)]
+    return " ".join(words[:_WORDS_MAX])

@@ -1,8 +1,20 @@
-"""The verdict of a command: held, violated or inconclusive. Every command decides it here.
+"""Decides the verdict of every testing command: held, violated or inconclusive.
 
-A result has two halves: what was found, and what was tested. `Coverage` is the second half, with
-the `Evidence` that a pass needs. `judge` combines both, so that no command can say "held" about
-something that it never tested (ADR 53).
+A test that finds nothing may simply have tested nothing, for example because none of its faults
+started. So `judge` considers both what was found and what was tested, and returns a `Judgement`:
+
+* *violated*: there is a *finding* (a violation by the system under test) that is not accepted;
+* *inconclusive*: there is none, but the command did not finish, or required evidence is missing;
+* *held*: neither is the case.
+
+A command makes one or more *runs* of a scenario or program, usually one for each seed. A `Coverage`
+says what these runs have tested: their faults, their *goals* (the conditions that a scenario
+checks), and their `Evidence`, which is anything else that must be observed for a pass.
+
+A *warning* names something that was left untested. It changes the verdict only in strict mode.
+Findings and warnings are `Notice` objects with ids. With ``--accept ID`` a user *accepts* one as
+known, and it then does not count; an `Acceptance` holds those ids. To *waive* evidence is to accept
+the warning that it is missing. ADR 53 has the reasons for this design.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -21,7 +33,7 @@ EXIT_STATUS: Final[Mapping[Verdict, int]] = {"held": 0, "violated": 1, "inconclu
 
 
 def _distinct(warnings: Iterable[str]) -> tuple[Notice, ...]:
-    """Return one warning for each first line; further lines are details that differ by seed."""
+    """Drop warnings that repeat an id and a first line; further lines differ by seed."""
     first: dict[tuple[str, str], Notice] = {}
     for warning in map(as_warning, warnings):
         first.setdefault((warning.id, warning.partition("\n")[0]), warning)
@@ -34,9 +46,10 @@ class Evidence:
 
     Attributes:
         code: its stable name, such as ``fault-took-effect``.
-        lack: the reason for the inconclusive verdict, if it was not observed.
+        lack: the text that explains the inconclusive verdict if it was not observed.
+        observed: whether the runs have observed it.
         in_every_run: whether each run must observe it; otherwise one run is enough.
-        can_be_waived: whether its lack is a warning, too, which ``--accept`` can accept.
+        can_be_waived: whether a user can pass without it, by accepting its `warning`.
     """
 
     code: str
@@ -52,18 +65,21 @@ class Evidence:
 
 
 def fault_took_effect(*, observed: bool) -> Evidence:
-    """Return the evidence that a test with faults needs; not every effect can be seen."""
+    """Return the evidence that a fault had an effect; waivable, as some cannot be observed."""
     lack = "none of the faults had an effect"
     return Evidence("fault-took-effect", lack, observed, can_be_waived=True)
 
 
 def _merged(evidence: Iterable[Evidence]) -> tuple[Evidence, ...]:
-    """Return the evidence of several runs: for each code, that of the first run that decides it."""
+    """Combine the evidence of several runs into one entry for each code."""
     merged: dict[str, Evidence] = {}
     for later in evidence:
         earlier = merged.setdefault(later.code, later)
-        is_open = earlier.observed if earlier.in_every_run else not earlier.observed
-        if is_open and later.observed != earlier.observed:
+        if earlier.in_every_run:
+            is_decisive = earlier.observed and not later.observed  # the first run that lacks it
+        else:
+            is_decisive = later.observed and not earlier.observed  # the first run that has it
+        if is_decisive:
             merged[later.code] = later
     return tuple(merged.values())
 
@@ -74,12 +90,13 @@ class Coverage:
 
     Attributes:
         runs: the number of runs that finished.
-        faults_listed, faults_started: the faults that were planned, and those that struck.
+        faults_listed, faults_started: the numbers of faults that were planned, and that started.
         random_faults: whether the seed chose the faults, so that a single run may have none.
-        goals_listed, goals_judged: the goals, and those that were checked against something.
+        goals_listed, goals_judged: the numbers of goals, and of those that had anything to check.
         idle: why the program under test did nothing; empty if it worked.
-        untested: a warning for each part that was not tested, by a key that names the part; it
-            is None if that is worth a warning only together with runs that have one.
+        untested: the parts that no run has tested, such as a fault or a goal, each with its
+            warning. None instead of a warning means that these runs have not tested the part, but
+            see no reason to warn; `combined` then takes the warning of the other runs, if any.
         limits: a warning for each limit of the simulation or of a checker that was met.
         ended_early: whether a violation or an interruption ended the runs, so that their
             ``untested`` is incomplete.
@@ -105,12 +122,14 @@ class Coverage:
         """
         untested: Mapping[str, Notice | None]
         if self.ended_early == other.ended_early:
+            # A part stays untested only if it is untested on both sides.
             untested = {
                 key: text or other.untested[key]
                 for key, text in self.untested.items()
                 if key in other.untested
             }
         else:
+            # Only the side that ran to its end knows what is untested.
             untested = other.untested if self.ended_early else self.untested
         return Coverage(
             runs=self.runs + other.runs,
@@ -119,7 +138,7 @@ class Coverage:
             random_faults=self.random_faults or other.random_faults,
             goals_listed=self.goals_listed + other.goals_listed,
             goals_judged=self.goals_judged + other.goals_judged,
-            idle=other.idle and self.idle,
+            idle=self.idle if other.idle else "",  # idle only if it was so on both sides
             untested=untested,
             limits=_distinct((*self.limits, *other.limits)),
             ended_early=self.ended_early and other.ended_early,
@@ -133,6 +152,8 @@ class Coverage:
     @property
     def required(self) -> tuple[Evidence, ...]:
         """All evidence that a pass needs, the most basic first."""
+        # The order matters, because only the first missing evidence is reported: if the program
+        # did nothing, it is no news that no fault had an effect.
         required = [evidence for evidence in self.evidence if evidence.code == "program-worked"]
         others = [evidence for evidence in self.evidence if evidence not in required]
         if self.idle:
@@ -153,7 +174,8 @@ class Coverage:
     @property
     def warnings(self) -> tuple[Notice, ...]:
         """The warnings about untested parts, and then those about limits."""
-        return tuple(map(as_warning, (*filter(None, self.untested.values()), *self.limits)))
+        untested = [warning for warning in self.untested.values() if warning]
+        return tuple(as_warning(warning) for warning in (*untested, *self.limits))
 
 
 @classes.frozen
@@ -164,6 +186,7 @@ class Judgement:
         reason: why the verdict is ``inconclusive``; empty for the other verdicts.
         warnings: the parts that were not tested, and the limits that were met, unless accepted.
         findings: one for each cause of failures that is not accepted.
+        accepted_findings, accepted_warnings: those that the user has accepted.
         evidence: what a pass needs, observed or not, by the name of the scenario.
     """
 
@@ -253,22 +276,24 @@ def judge(
         reports_unused: whether to warn of what is accepted but did not occur. That means nothing
             if a search has stopped at a failure, or if other tests share the acceptance.
     """
-    parts = {"": coverage} if isinstance(coverage, Coverage) else dict(sorted(coverage.items()))
-    parts = parts or {"": Coverage(runs=0)}
+    scenarios = _by_scenario(coverage)
     first_by_id: dict[str, Notice] = {}
     for finding in findings:
         first_by_id.setdefault(finding.id, finding)
     causes = list(first_by_id.values())
     new_findings = tuple(cause for cause in causes if not acceptance.accepts(cause))
 
-    all_warnings, lacks = list(_distinct(warnings)), []
-    for name, part in parts.items():
-        is_cut_short = part.ended_early and (interrupted or bool(new_findings))
+    all_warnings = list(_distinct(warnings))
+    lacks: list[str] = []  # for each scenario with missing evidence, the text that says so
+    for name, tested in scenarios.items():
+        is_cut_short = tested.ended_early and (interrupted or bool(new_findings))
         own_warnings, lack = _review(
-            part, name, acceptance, is_alone=len(parts) == 1, is_cut_short=is_cut_short
+            tested, name, acceptance, is_alone=len(scenarios) == 1, is_cut_short=is_cut_short
         )
         all_warnings += own_warnings
-        lacks += lack
+        if lack is not None:
+            lacks.append(lack)
+    # After an incomplete test, an accepted cause may be absent only because it was not reached.
     if reports_unused and not interrupted and not lost and not lacks:
         all_warnings += acceptance.unused(causes, all_warnings)
     distinct = _distinct(all_warnings)
@@ -294,22 +319,36 @@ def judge(
         findings=new_findings,
         accepted_findings=tuple(filter(acceptance.accepts, causes)),
         accepted_warnings=tuple(one for one in distinct if acceptance.accepts(one, "warning")),
-        evidence={name: part.required for name, part in parts.items()},
+        evidence={name: tested.required for name, tested in scenarios.items()},
     )
 
 
+def _by_scenario(coverage: Coverage | Mapping[str, Coverage]) -> dict[str, Coverage]:
+    """Return the coverage of each scenario, sorted by name; a single one has the empty name."""
+    if isinstance(coverage, Coverage):
+        return {"": coverage}
+    if not coverage:
+        return {"": Coverage(runs=0)}
+    return dict(sorted(coverage.items()))
+
+
 def _review(
-    part: Coverage, name: str, acceptance: Acceptance, *, is_alone: bool, is_cut_short: bool
-) -> tuple[list[Notice], list[str]]:
-    """Return the warnings of a part, and its first lack of evidence, from which others follow.
+    coverage: Coverage, name: str, acceptance: Acceptance, *, is_alone: bool, is_cut_short: bool
+) -> tuple[list[Notice], str | None]:
+    """Return the warnings of one scenario, and the text about its first missing evidence, if any.
+
+    Evidence that the user has waived does not count as missing.
 
     Args:
-        is_alone: whether it is the only part. Of one among several, a user can waive anything.
-        is_cut_short: whether its runs say nothing about what they would have tested.
+        is_alone: whether it is the only scenario. If there are several, a user can waive any
+            evidence of one, so that it does not make the whole command inconclusive.
+        is_cut_short: whether a finding or an interruption ended its runs. Missing evidence is then
+            to be expected, and gets no warning.
     """
     prefix = "" if is_alone else f"{name}: "
-    warnings, lacks = [], []
-    for evidence in part.required:
+    warnings = []
+    lack = None
+    for evidence in coverage.required:
         if evidence.observed:
             continue
         warning = evidence.warning.within(scenario=name) if name else evidence.warning
@@ -319,6 +358,7 @@ def _review(
                 warnings.append(warning)
             if is_waived:
                 continue
-        lacks.append(prefix + evidence.lack)
-        break
-    return [warning.reworded(prefix + warning) for warning in (*warnings, *part.warnings)], lacks
+        lack = prefix + evidence.lack
+        break  # Later evidence is usually missing for the same reason.
+    warnings += coverage.warnings
+    return [warning.reworded(prefix + warning) for warning in warnings], lack

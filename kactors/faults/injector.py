@@ -1,15 +1,31 @@
-"""Applies a plan to a world: begins and ends its faults, heals, and counts.
+"""Applies a fault plan to a world: begins and ends each fault, and records its effect.
 
 Theory of operation
 ===================
 
-When the injector starts, each fault of the plan is *armed*: its start is scheduled, or its trigger
-is watched for. At that time, or when the trigger occurs, it *fires*: its effect begins, and its end
-is scheduled or watched for. It is *felt* when it affects a message, a write, a read or a task.
+A *world* is the set of hosts on which a test runs, simulated or real. The injector reaches it
+through `FaultTarget`, and decides only *when* a fault begins and ends. The change itself, such as
+crashing a host, is made by the fault's `Effect`. All times are *true time*: the world's own clock,
+which faults of the hosts' clocks do not change.
+
+Each fault passes through these states, which its `_FaultState` records:
+
+1. *Armed*: its start is scheduled, or the injector waits for its *trigger*, an event such as a
+   message being sent.
+2. *Due*: that time or trigger has come. It still does not begin if its target is missing.
+3. *Fired*: its effect has begun. A *lasting* fault, such as a cut link, is then *active* until its
+   end, which is also a time or a trigger. Others, such as a crash, are instantaneous.
+4. *Felt*: it has affected a message, a write, a read or a task. A fault that is never felt has
+   tested nothing, and reports warn about it.
+
 Faults that fire at the same time do so in the order of the plan, after others have ended.
 
-`Injector.heal` ends all faults, or only those that affect a core of hosts and the links between
-them; then the other faults last until the end of the run. No fault begins or ends after that.
+Two kinds of names are replaced by hosts only when a fault is due. A *role* (or *symbol*), such as
+``@leader``, stands for the host that has it then. A *zone* stands for the hosts that it has then.
+
+To *heal* is to undo what faults have done, including instantaneous ones: a crashed host is
+restarted. A test calls `Injector.heal` before it checks that the system recovers. No fault begins
+or ends after that.
 """
 
 from collections import Counter
@@ -36,20 +52,22 @@ from kactors.faults.worlds import WorldTarget
 from kactors.faults.zones import Zones, with_own_names, without_zones
 from kactors.interpreter import classes
 
+# The two phases of one instant, in their order. So a fault can begin just when another one ends.
 _ENDS_FIRST = 0
 _THEN_STARTS = 1
 
-_collections: list[list["Injector"]] = []
+#: One list for each open `started_injectors` block; blocks can be nested.
+_collectors: list[list["Injector"]] = []
 
 
 @contextmanager
 def started_injectors() -> Iterator[list["Injector"]]:
     """Collect the injectors that are started within a block, in any world."""
-    _collections.append([])
+    _collectors.append([])
     try:
-        yield _collections[-1]
+        yield _collectors[-1]
     finally:
-        _collections.pop()
+        _collectors.pop()
 
 
 @classes.frozen
@@ -74,7 +92,7 @@ class FiredFault:
     Attributes:
         fault: the fault, with names of hosts instead of symbols.
         began_ns: true time.
-        ended_ns: true time; nothing while it lasts, or if it was left broken for good.
+        ended_ns: true time; None while it lasts, or if it is never ended.
         felt: whether it has affected anything so far.
         planned: the fault as in the plan.
         owner: the name under which its effects are known.
@@ -95,8 +113,9 @@ class WithoutEffect:
     Attributes:
         fault: as in the plan.
         due: whether its time or its trigger has come.
-        began: whether it has begun: its target was there.
-        attempted: the fault with hosts for its symbols, if it has had them and was due in time.
+        began: whether it has begun, which requires that its target existed.
+        attempted: the fault with its roles replaced by hosts. None if it is not due, if no host had
+            one of the roles, or if it was due only after its end.
     """
 
     fault: Fault
@@ -106,12 +125,13 @@ class WithoutEffect:
 
 
 @classes.define(eq=False)
-class _Course:
+class _FaultState:
     """The progress of one fault.
 
     Attributes:
         fault: the fault as in the plan, with its symbols unresolved.
-        owner: a name that also distinguishes it from equal faults.
+        owner: its unique name in the plan. It labels the changes that the fault makes, such as
+            rules on links, and seeds its random numbers.
         order: its sort key among simultaneous events; the same in any plan with this fault.
         armed: whether its start is scheduled, or its trigger is being watched.
         effect: its effect, from its start on.
@@ -119,12 +139,14 @@ class _Course:
         fired: the fault that has begun, with its symbols resolved to hosts.
         began_ns, ended_ns: true time.
         active: whether it has begun and not ended.
-        healed: its effect was undone before or at its end.
+        healed: whether `Injector.heal_begun` has undone its effect.
         due: its time or trigger has come, whether or not it could begin then.
-        watch: while it waits for a trigger.
-        down: the incarnations of those of its hosts that were down at its start, and at its end.
-        of_zone: the fault of a zone, if this is the first of the faults that it stands for.
-        parts: all of those faults, for the hosts that there were at its start.
+        watch: the trigger of its start or end, while it waits for one.
+        down: for a network fault, those of its hosts that were down at its start, each with its
+            incarnation (the count of its boots). At its end, hosts that have booted are removed.
+        of_zone: the fault as the user wrote it, if that names a zone. It expands to one or more
+            faults of hosts, each with its own state. Only the first of these states has this field.
+        parts: in that first state, all faults of the expansion; updated when the fault is due.
         outgrown: whether further hosts had joined its zones at its end.
     """
 
@@ -183,7 +205,8 @@ class ActionSchedule:
             actions.clear()
 
     def _run_due_actions(self, true_ns: int) -> None:
-        # It stays on the agenda meanwhile: an action may add to this instant, or clear it.
+        # The list stays in `_due` meanwhile, and is sorted again for each action, because an action
+        # may add to this instant, or clear it.
         due = self._due[true_ns]
         while due:
             due.sort(key=lambda entry: entry[0])
@@ -212,115 +235,127 @@ class Injector:
         self._recorder = recorder
         self._watcher = TriggerWatcher(target)
         self._schedule = ActionSchedule(target.call_at)
+        # Shared by all injectors of a world, so that the end of one fault does not undo the effect
+        # of another one on the same host.
         self._overlaps = target.overlaps if isinstance(target, WorldTarget) else Overlaps()
-        self._first_zones = self._zones()
-        self.plan = plan.of_hosts(self._first_zones)
-        self._courses = self._courses_of(plan)
-        #: The host that a `Crash` of each role has struck; it has lost the role by its `Restart`.
-        self._crashed: dict[str, str | None] = {}
+        self._initial_zones = self._zones()
+        self.plan = plan.of_hosts(self._initial_zones)
+        self._states = self._states_of(plan)
+        #: The host that had each role when a `Crash` named it. A later `Restart` of that role means
+        #: this host, although a host that is down has no role.
+        self._crashed_by_role: dict[str, str | None] = {}
         self._started_ns = 0
-        self._closed = self._reported = False
+        self._is_healed = False
+        self._has_report = False  # whether an `InjectionReport` will ask for `mistaken`
 
     def start(self, until_s: float = inf) -> None:
         """Arm the faults; their times count from now.
 
         Args:
-            until_s: leave those that begin later to `arm`.
+            until_s: arm only the faults that start within this many seconds, or on a trigger. The
+                caller arms the others later, with `arm`.
 
         Raises:
             UnknownHostError: the plan names a role that the world does not have.
         """
+        # If a user's own code injects the plan, nothing else warns about faults without an effect.
+        # `users_place` returns that line of code, and None for the test runners of kactors.
         if isinstance(self._target, WorldTarget) and (place := users_place()):
             for fault in self.plan:
                 self._target.check_roles(fault)
             if not place.in_search:
+                # The report registers itself with the world, and warns when that ends.
                 InjectionReport(self, self._target, place)
-                self._reported = True
-        for injectors in _collections:
+                self._has_report = True
+        for injectors in _collectors:
             injectors.append(self)
         self._started_ns = self._target.now_ns()
         self.arm(until_s)
 
     def arm(self, until_s: float) -> None:
         """Arm the faults that begin until a time, if they are not armed yet."""
-        for course in self._courses:
-            start = course.fault.start
-            if course.armed or course.due or (isinstance(start, At) and start.seconds > until_s):
+        for state in self._states:
+            start = state.fault.start
+            if state.armed or state.due or (isinstance(start, At) and start.seconds > until_s):
                 continue
-            course.armed = True
+            state.armed = True
             if isinstance(start, At):
                 at_ns = self._started_ns + start.ns
-                order = (_THEN_STARTS, course.order)
-                self._schedule.add(at_ns, order, partial(self._begin_fault, course))
+                order = (_THEN_STARTS, state.order)
+                self._schedule.add(at_ns, order, partial(self._begin_fault, state))
             else:
-                self._wait(course, start, _THEN_STARTS)
+                self._await_trigger(state, start, _THEN_STARTS)
 
     def replace_unarmed(self, plan: FaultPlan) -> None:
         """Replace the plan by another one that has the same armed faults."""
-        armed = {course.owner: course for course in self._courses if course.armed}
-        courses = self._courses_of(plan)
-        self.plan = plan.of_hosts(self._first_zones)
-        added = [course for course in self._courses if course.due and not course.armed]
-        self._courses = [armed.pop(course.owner, course) for course in courses] + added
+        armed = {state.owner: state for state in self._states if state.armed}
+        states = self._states_of(plan)
+        self.plan = plan.of_hosts(self._initial_zones)
+        # These are in no plan: `_begin_fault` has added them for hosts that joined a zone.
+        added = [state for state in self._states if state.due and not state.armed]
+        self._states = [armed.pop(state.owner, state) for state in states] + added
         assert not armed, f"the other plan lacks {', '.join(armed)}"
 
     def _zones(self) -> Zones:
         return zones_of(self._target.world_hosts) if isinstance(self._target, WorldTarget) else {}
 
-    def _courses_of(self, given: FaultPlan) -> list[_Course]:
-        plan = given.of_hosts(self._first_zones)
+    def _states_of(self, given: FaultPlan) -> list[_FaultState]:
+        """Check a plan, expand its zones, and return a new state for each resulting fault."""
+        plan = given.of_hosts(self._initial_zones)
         plan.check(self._target.hosts())
         for fault in plan:
-            if check_fault := getattr(self._target, "check_fault", None):  # those of worlds have it
+            # The method is optional: the targets of worlds have it, but `FaultTarget` does not.
+            if check_fault := getattr(self._target, "check_fault", None):
                 check_fault(fault)
             if not hasattr(fault, "effect"):
                 raise UnsupportedFaultError(
                     f"{fault!r} has no effect: give its class one, "
                     "or derive it from a fault that has one"
                 )
-        owners = _random_stream_names(plan)
-        courses = [
-            _Course(fault, owner, (*sort_key(fault), owner))
+        owners = _owner_names(plan)
+        states = [
+            _FaultState(fault, owner, (*sort_key(fault), owner))
             for fault, owner in zip(plan.faults, owners, strict=True)
         ]
         for fault in given:
-            if (parts := without_zones(fault, self._first_zones)) != (fault,):
-                first = next(one for one in courses if one.fault == parts[0] and not one.parts)
+            parts = without_zones(fault, self._initial_zones)
+            if parts != (fault,):  # It names a zone, so link it to the state of its first part.
+                first = next(one for one in states if one.fault == parts[0] and not one.parts)
                 first.of_zone, first.parts = fault, parts
-        return courses
+        return states
 
     def heal(self, core: Collection[str] | None = None) -> None:
         """End every fault and bring up every host that one has brought down.
 
         Args:
-            core: heal only these hosts and the links among them; what concerns others stays
-                as it is, for good.
+            core: heal only these hosts and the links among them. The faults of other hosts then
+                last until the end of the run.
         """
-        self._closed = True
+        self._is_healed = True
         self._schedule.clear()
-        for course in self._courses:
-            if course.watch is not None:
-                self._watcher.forget(course.watch)
+        for state in self._states:
+            if state.watch is not None:
+                self._watcher.forget(state.watch)
         if core is not None:
             self._target.rules.spare(core)
-        for course in self._courses:
-            if course.effect is not None:
-                course.effect.heal(core)
-                if course.active and core is None:
-                    self._mark_ended(course)
+        for state in self._states:
+            if state.effect is not None:
+                state.effect.heal(core)
+                if state.active and core is None:
+                    self._mark_ended(state)
 
     def heal_begun(self) -> None:
         """End the faults that have begun; those that wait for a time or a trigger still do."""
-        for course in self._courses:
-            if course.effect is not None and not course.healed:
-                course.healed = True
-                course.effect.heal(None)
-                if course.active:
-                    self._mark_ended(course)
+        for state in self._states:
+            if state.effect is not None and not state.healed:
+                state.healed = True
+                state.effect.heal(None)
+                if state.active:
+                    self._mark_ended(state)
 
     @property
     def next_ns(self) -> int | None:
-        """The next instant at which a fault begins or ends by the clock; nothing if none does."""
+        """The next instant at which a fault begins or ends by the clock; None if none does."""
         return self._schedule.next_ns
 
     @property
@@ -328,11 +363,11 @@ class Injector:
         """The start of the latest fault whose effect lasts until it is healed, if there is one."""
         return max(
             (
-                course.began_ns
-                for course in self._courses
-                if course.fired is not None
-                and not course.healed
-                and (course.active or not course.fired.lasting)
+                state.began_ns
+                for state in self._states
+                if state.fired is not None
+                and not state.healed
+                and (state.active or not state.fired.lasting)
             ),
             default=None,
         )
@@ -340,175 +375,193 @@ class Injector:
     def without_effect(self) -> tuple[WithoutEffect, ...]:
         """Return the faults that have affected nothing so far, in the order of the plan."""
         return tuple(
-            WithoutEffect(course.fault, course.due, course.effect is not None, course.attempted)
-            for course in self._courses
-            if course.effect is None or not course.effect.felt()
+            WithoutEffect(state.fault, state.due, state.effect is not None, state.attempted)
+            for state in self._states
+            if state.effect is None or not state.effect.felt()
         )
 
     def mistaken(self) -> dict[Fault, str]:
         """Return the faults that have begun, but cannot have done what was meant, with reasons."""
         reasons = {}
-        for course in self._courses:
-            fault, down = course.fired, self._still_down(course) if course.active else course.down
+        for state in self._states:
+            fault = state.fired
+            down = self._still_down(state) if state.active else state.down
+            # A network fault tests nothing if each of its links ends at a host that is down.
             if isinstance(fault, NetworkFault) and needs_one_of(fault, down):
-                reasons[course.fault] = f"had no effect: {', '.join(down)} was down all the while"
-            elif fault is not None and course.watch is not None:
-                reasons[course.fault] = f"never ended: its trigger {fault.end!r} never occurred"
+                reasons[state.fault] = f"had no effect: {', '.join(down)} was down all the while"
+            elif fault is not None and state.watch is not None:
+                reasons[state.fault] = f"never ended: its trigger {fault.end!r} never occurred"
         return reasons
 
-    def _still_down(self, course: _Course) -> dict[str, int]:
-        incarnation = self._target.incarnation
-        return {host: life for host, life in course.down.items() if incarnation(host) == life}
+    def _still_down(self, state: _FaultState) -> dict[str, int]:
+        """Return the hosts that were down at the start of a fault, and have not booted since."""
+        return {
+            host: incarnation
+            for host, incarnation in state.down.items()
+            if self._target.incarnation(host) == incarnation
+        }
 
     def counts(self) -> dict[str, Counts]:
         """Return the counters for each kind of fault in the plan, sorted by kind."""
         counts: dict[str, Counts] = {}
-        for kind in sorted({course.fault.kind for course in self._courses}):
-            courses = [course for course in self._courses if course.fault.kind == kind]
-            fired = [course.effect for course in courses if course.effect is not None]
+        for kind in sorted({state.fault.kind for state in self._states}):
+            states = [state for state in self._states if state.fault.kind == kind]
+            fired = [state.effect for state in states if state.effect is not None]
             felt = sum(effect.felt() for effect in fired)
-            counts[kind] = Counts(armed=len(courses), fired=len(fired), felt=felt)
+            counts[kind] = Counts(armed=len(states), fired=len(fired), felt=felt)
         return counts
 
     def spans(self) -> tuple[FiredFault, ...]:
         """Return the periods of the faults that have fired, in the order of the plan."""
         return tuple(
             FiredFault(
-                course.fired,
-                course.began_ns,
-                course.ended_ns,
-                course.effect.felt(),
-                course.of_zone or course.fault,
-                course.effect.owner,
+                state.fired,
+                state.began_ns,
+                state.ended_ns,
+                state.effect.felt(),
+                state.of_zone or state.fault,
+                state.effect.owner,
             )
-            for course in self._courses
-            if course.fired is not None and course.effect is not None
+            for state in self._states
+            if state.fired is not None and state.effect is not None
         )
 
     def active(self) -> tuple[Fault, ...]:
         """Return the faults that have begun and not ended, in the order of the plan."""
-        return tuple(course.shown for course in self._courses if course.active)
+        return tuple(state.shown for state in self._states if state.active)
 
     def outgrown(self) -> tuple[Fault, ...]:
-        """Return the faults of zones that have spared hosts which joined while they lasted."""
+        """Return the faults of zones that missed some hosts, which joined the zone later."""
         return tuple(
-            course.of_zone
-            for course in self._courses
-            if course.of_zone and (course.outgrown or self._spares_hosts(course))
+            state.of_zone
+            for state in self._states
+            if state.of_zone and (state.outgrown or self._zone_has_grown(state))
         )
 
-    def _spares_hosts(self, course: _Course) -> bool:
-        if course.of_zone is None or not (course.active or isinstance(course.fired, Crash)):
+    def _zone_has_grown(self, state: _FaultState) -> bool:
+        """Return whether hosts have joined the zone of a fault that is still in effect."""
+        # A crash is instantaneous, and so never active, but its hosts stay down.
+        if state.of_zone is None or not (state.active or isinstance(state.fired, Crash)):
             return False
-        return without_zones(course.of_zone, self._zones()) != course.parts
+        return without_zones(state.of_zone, self._zones()) != state.parts
 
-    def _begin_fault(self, course: _Course) -> None:
-        if course.of_zone is None:
-            self._begin_as(course, course.fault)
+    def _begin_fault(self, state: _FaultState) -> None:
+        """Begin a fault that is due; that of a zone also on hosts that have joined the zone."""
+        if state.of_zone is None:
+            self._begin_as(state, state.fault)
             return
-        # Hosts are only ever appended, so the first parts are those that have courses already.
-        planned, course.parts = len(course.parts), without_zones(course.of_zone, self._zones())
-        self._begin_as(course, course.parts[0])
-        for fault in course.parts[planned:]:
+        # Hosts are only ever appended, so the first parts are those that have states already.
+        planned = len(state.parts)
+        state.parts = without_zones(state.of_zone, self._zones())
+        self._begin_as(state, state.parts[0])
+        for fault in state.parts[planned:]:
             host = fault.hosts()[0]
+            # A host that was switched off, and not by a fault, is left alone.
             if (host, self._target.incarnation(host)) not in self._overlaps.switched_off:
-                added = _Course(fault, fault.key, (*sort_key(fault), fault.key))
+                added = _FaultState(fault, fault.key, (*sort_key(fault), fault.key))
                 self._begin_as(added, fault)
                 if added.effect is not None:
-                    self._courses.append(added)
+                    self._states.append(added)
 
-    def _begin_as(self, course: _Course, of_hosts: Fault) -> None:
-        course.due = True
-        fault = self._resolved(of_hosts)
-        if self._closed or fault is None:
+    def _begin_as(self, state: _FaultState, expanded: Fault) -> None:
+        """Begin the effect of ``expanded``, the state's fault without zones, and arm its end."""
+        state.due = True
+        fault = self._resolved(expanded)
+        if self._is_healed or fault is None:
             return
         now_ns = self._target.now_ns()
         if isinstance(fault.end, Until) and self._started_ns + fault.end.ns <= now_ns:
             return  # its trigger came when it should have been over
-        course.attempted = fault
-        owner = self._overlaps.unique_owner(course.owner)
+        state.attempted = fault
+        owner = self._overlaps.unique_owner(state.owner)
         effect = fault.effect(self._target, fault, owner, self._overlaps)
         if not effect.begin():
-            return
-        course.effect = effect
-        course.fired = fault
-        course.began_ns = now_ns
-        if isinstance(fault, NetworkFault) and self._reported:
+            return  # its target does not exist
+        state.effect = effect
+        state.fired = fault
+        state.began_ns = now_ns
+        if isinstance(fault, NetworkFault) and self._has_report:
             down = (host for host in fault.hosts() if not self._target.up(host))
-            course.down = {host: self._target.incarnation(host) for host in down}
-        course.ended_ns = None if fault.lasting else now_ns
-        course.active = fault.lasting
-        self._record_event("fault begins" if fault.lasting else "fault", course)
+            state.down = {host: self._target.incarnation(host) for host in down}
+        state.ended_ns = None if fault.lasting else now_ns
+        state.active = fault.lasting
+        self._record_event("fault begins" if fault.lasting else "fault", state)
         match fault.end:
-            case For(ns=ns):
-                self._schedule_end(course, now_ns + ns)
-            case Until(ns=ns):
-                self._schedule_end(course, self._started_ns + ns)
+            case For(ns=ns):  # counts from the start of the fault
+                self._schedule_end(state, now_ns + ns)
+            case Until(ns=ns):  # counts from the start of the plan
+                self._schedule_end(state, self._started_ns + ns)
             case When() as when:
-                self._wait(course, when, _ENDS_FIRST)
+                self._await_trigger(state, when, _ENDS_FIRST)
 
-    def _end_fault(self, course: _Course) -> None:
-        if not self._closed and course.effect is not None and course.active:
-            course.effect.end()
-            self._mark_ended(course)
+    def _end_fault(self, state: _FaultState) -> None:
+        if not self._is_healed and state.effect is not None and state.active:
+            state.effect.end()
+            self._mark_ended(state)
 
-    def _mark_ended(self, course: _Course) -> None:
-        course.down = self._still_down(course)
-        course.outgrown = self._spares_hosts(course)
-        course.active = False
-        course.ended_ns = self._target.now_ns()
-        self._record_event("fault ends", course)
+    def _mark_ended(self, state: _FaultState) -> None:
+        state.down = self._still_down(state)
+        state.outgrown = self._zone_has_grown(state)
+        state.active = False
+        state.ended_ns = self._target.now_ns()
+        self._record_event("fault ends", state)
 
-    def _schedule_end(self, course: _Course, at_ns: int) -> None:
-        self._schedule.add(at_ns, (_ENDS_FIRST, course.order), partial(self._end_fault, course))
+    def _schedule_end(self, state: _FaultState, at_ns: int) -> None:
+        self._schedule.add(at_ns, (_ENDS_FIRST, state.order), partial(self._end_fault, state))
 
-    def _wait(self, course: _Course, when: When, phase: int) -> None:
+    def _await_trigger(self, state: _FaultState, when: When, phase: int) -> None:
         """Begin or end a fault when its trigger has fired and its delay has passed."""
         step = self._end_fault if phase == _ENDS_FIRST else self._begin_fault
-        # A start is announced just before the actor is created.
-        lacks_actor = isinstance(course.fault, KillActor) and isinstance(when.trigger, ActorStarted)
+        # `ActorStarted` occurs just before the actor is created, so there is none to kill yet.
+        lacks_actor = isinstance(state.fault, KillActor) and isinstance(when.trigger, ActorStarted)
 
         def on_fired() -> None:
-            course.watch = None
+            state.watch = None
+            # This runs inside the code that has caused the trigger. If that is the thread of a
+            # program, it cannot be killed from within, so it is held until the scheduled step.
             if when.delay_ns or lacks_actor or self._watcher.hold_program_at(when.trigger):
                 at_ns = self._target.now_ns() + when.delay_ns
-                self._schedule.add(at_ns, (phase, course.order), partial(step, course))
+                self._schedule.add(at_ns, (phase, state.order), partial(step, state))
             else:
-                step(course)
+                step(state)
 
-        course.watch = self._watcher.watch(
+        state.watch = self._watcher.watch(
             when.trigger, when.occurrence, on_fired, first=phase == _ENDS_FIRST
         )
 
     def _resolved(self, fault: Fault) -> Fault | None:
-        """Return the fault with hosts for its symbols; nothing if no host plays the part."""
+        """Return the fault with its roles replaced by hosts; None if no host has one of them."""
         by_name = {name: self._target.resolve(name) for name in fault.named_roles()}
         if isinstance(fault, Crash):
-            self._crashed |= by_name
-        elif isinstance(fault, Restart) and self._crashed.get(fault.host):
-            by_name[fault.host] = self._crashed.pop(fault.host)
+            self._crashed_by_role |= by_name
+        elif isinstance(fault, Restart) and self._crashed_by_role.get(fault.host):
+            by_name[fault.host] = self._crashed_by_role.pop(fault.host)
         if None in by_name.values():
             return None
+        if not by_name:
+            return fault
         try:
-            return (
-                with_own_names(fault, lambda name: by_name.get(name) or name) if by_name else fault
-            )
+            return with_own_names(fault, lambda name: by_name.get(name) or name)
         except InvalidFaultError:  # such as a link from a role to the host that has the role
             return None
 
-    def _record_event(self, event: str, course: _Course) -> None:
+    def _record_event(self, event: str, state: _FaultState) -> None:
         if self._recorder is not None:
             self._recorder.record_world(
                 event,
                 Level.FAULT,
-                kind=course.fault.kind,
-                fault=repr(course.shown),
-                owner=course.owner,
+                kind=state.fault.kind,
+                fault=repr(state.shown),
+                owner=state.owner,
             )
 
 
-def _random_stream_names(plan: FaultPlan) -> list[str]:
-    """Name each fault so that its random stream does not depend on the plan's other faults."""
+def _owner_names(plan: FaultPlan) -> list[str]:
+    """Return a unique name for each fault, which also seeds its random numbers.
+
+    The name comes from the fault itself and not from its index, so that removing other faults from
+    the plan does not change what this one does.
+    """
     seen: Counter[str] = Counter()
     owners = []
     for fault in plan.faults:

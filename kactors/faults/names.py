@@ -1,7 +1,13 @@
-"""The names of faults, which mean the same in ``--fault``, storms, stores and Raft schedules.
+"""The names by which users select kinds of faults, as in ``--fault clock-jump``.
 
-A fault is named after its class, so ``clock-jump`` is a `kactors.faults.ClockJump`. The other names
-stand for combinations of faults. No subject has all of them; `choose_faults` checks a selection.
+Several testing tools choose faults at random, and let users limit them to certain kinds: storms
+(random faults in a cluster), the tests of data stores, and the tests of Raft libraries. The thing
+that such a tool tests is called its *subject* here. A name means the same for all subjects, but
+each offers only some of the names. `choose_faults` checks a user's selection against that offer.
+
+Most names are those of a class, so ``clock-jump`` is a `kactors.faults.ClockJump`. The other names
+stand for combinations of faults. In the descriptions, a *member* is one server of a replicated
+system, such as etcd, and a *component* is a part of Kubernetes, such as the scheduler.
 """
 
 import re
@@ -11,7 +17,7 @@ from typing import Final
 
 from kactors.errors import KactorsError
 
-#: Name -> what happens.
+#: The description of each name, for users.
 MEANINGS: Final[Mapping[str, str]] = {
     "crash": "A host loses power, and with it all unsynced writes, until it is restarted.",
     "bounce": "A host loses power, and starts again by itself.",
@@ -68,7 +74,7 @@ MEANINGS: Final[Mapping[str, str]] = {
     "member-fault": "A stop or, beyond the fault budget, a power loss of the quorum.",
 }
 
-#: Names that keep working, with those of today.
+#: Deprecated names, which users' files and commands may still contain, with their current names.
 EARLIER_NAMES: Final[Mapping[str, str]] = {
     "power-loss": "bounce",
     "cut-link": "cut",
@@ -88,11 +94,11 @@ EARLIER_NAMES: Final[Mapping[str, str]] = {
     "wipe": "lose-disk",
 }
 
-#: Both are a power loss. A subject that has only one of them restarts every host in the end, so
-#: there the other name means the same.
-_TWINS: Final = {"crash": "bounce", "bounce": "crash"}
-#: The nearest faults for a subject that lacks ``kill``, and for the words of other tools.
-_NEAREST: Final = {"kill": ("reboot", "bounce"), "power": ("bounce",), "restart": ("reboot",)}
+#: The fault that is chosen silently if a subject lacks the one that was named. Both are a power
+#: loss, and a subject that has only one of them restarts every host in the end, so they are equal.
+_SUBSTITUTES: Final = {"crash": "bounce", "bounce": "crash"}
+#: The faults that an error suggests for ``kill``, and for names that other testing tools use.
+_SUGGESTIONS: Final = {"kill": ("reboot", "bounce"), "power": ("bounce",), "restart": ("reboot",)}
 
 
 class UnknownFault(KactorsError):
@@ -111,37 +117,47 @@ def name_of(fault_class: type) -> str:
 
 
 def _with_hyphens(name: str) -> str:
+    """Convert ``ClockJump`` to ``clock-jump``."""
     return re.sub(r"(?<=[a-z])(?=[A-Z])", "-", name).lower()
 
 
 def present_name(name: str) -> str:
-    """Return the name of today for an earlier one; any other name is returned as it is."""
+    """Return the current name for a deprecated one; any other name is returned as it is."""
     return EARLIER_NAMES.get(name, name)
 
 
 def choose_faults(names: Iterable[str], offered: Collection[str], subject: str) -> tuple[str, ...]:
-    """Return the faults that a user has named, by their names among those of a subject.
+    """Return the names under which a subject offers the selected faults, each once.
 
     Args:
-        names: the selection, perhaps with earlier names.
+        names: the user's selection, which may contain deprecated names and names of classes.
         offered: the faults that the subject has.
-        subject: its name in messages, such as "a store".
+        subject: the words for the subject in messages, such as "a store".
 
     Raises:
         UnknownFault: the subject lacks one of them.
     """
     chosen = []
     for given in names:
-        name = given if given in offered else present_name(_with_hyphens(given))
-        name = name if name in offered else _TWINS.get(name, name)
+        name = given
         if name not in offered:
-            near = _NEAREST.get(name) or (
-                () if name in MEANINGS else get_close_matches(name, offered, n=1)
-            )
-            guesses = " or ".join(repr(guess) for guess in near if guess in offered)
+            name = present_name(_with_hyphens(name))
+        if name not in offered:
+            name = _SUBSTITUTES.get(name, name)
+        if name not in offered:
+            guesses = " or ".join(map(repr, _suggestions(name, offered)))
             hint = f" (did you mean {guesses}?)" if guesses else ""
             raise UnknownFault(
                 f"{subject} has no fault {given!r}{hint}; it has {', '.join(offered) or 'none'}"
             )
         chosen.append(name)
     return tuple(dict.fromkeys(chosen))
+
+
+def _suggestions(name: str, offered: Collection[str]) -> list[str]:
+    """Return the offered faults that a user may have meant by a name that is not offered."""
+    if name in _SUGGESTIONS:
+        return [suggestion for suggestion in _SUGGESTIONS[name] if suggestion in offered]
+    if name in MEANINGS:
+        return []  # The name is spelled correctly, so a similar one would be a different fault.
+    return get_close_matches(name, offered, n=1)

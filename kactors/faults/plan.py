@@ -1,4 +1,19 @@
-"""Fault plans: what is done to a world in one run, as a value."""
+"""A fault plan: the immutable list of the faults to inject into one run.
+
+A *world* is the set of hosts on which a test runs, simulated (`World`) or real (`LiveWorld`). A
+*fault*, such as a crash or a cut link, starts at a time (`At`) or on a *trigger*, which is an event
+such as a message being sent. It names its targets in one of these ways:
+
+* by the name of a host, or by an alias of that name;
+* by a zone, which stands for all hosts in it;
+* by a *role* such as ``@leader``, which stands for the host that has it when the fault starts;
+* by a pattern for the addresses of actors, ``host/name``, which may have wildcards.
+
+A plan only describes faults; `kactors.faults.injector` applies them. Since it is a plain value, it
+can be compared, printed as source code, and *shrunk*: after a failure, a search tries smaller plans
+to find the few faults that cause it. `FaultPlan.without`, `FaultPlan.replaced`, `FaultPlan.parts`,
+`FaultPlan.complement` and `FaultPlan.milder` return such plans.
+"""
 
 from collections.abc import Iterable, Iterator
 from difflib import get_close_matches
@@ -19,12 +34,15 @@ if TYPE_CHECKING:
     from kactors.actors.live_world import LiveWorld
     from kactors.faults.injector import Injector
 
-_LATER = 1 << 62
+#: The sort position of a fault that starts on a trigger, whose time is not known in advance.
+_AFTER_ALL_TIMES_NS = 1 << 62
 
 
 def sort_key(fault: Fault) -> tuple[int, str]:
     """Return a key that sorts faults by start time, triggered ones last."""
-    return (fault.start.ns if isinstance(fault.start, At) else _LATER, repr(fault))
+    start_ns = fault.start.ns if isinstance(fault.start, At) else _AFTER_ALL_TIMES_NS
+    # The text breaks ties, so that the order in which a user has listed faults does not matter.
+    return (start_ns, repr(fault))
 
 
 def _sorted_faults(faults: Any) -> Any:
@@ -79,16 +97,20 @@ class FaultPlan:
         Raises:
             UnknownHostError: the world has no host or role that is named.
         """
+        # Imported here, because the injector imports this module.
         from kactors.faults.injector import Injector
         from kactors.faults.worlds import LiveTarget, SimTarget
 
         zones = zones_of(world.hosts)
         plan = self
         if isinstance(world, World):
-            plan = FaultPlan(
-                with_own_names(fault, lambda name: name if name in zones else world.host_name(name))
-                for fault in self
-            )
+            # Hosts of a simulated world may have aliases, and the injector needs their real names.
+            def without_alias(name: str) -> str:
+                return name if name in zones else world.host_name(name)
+
+            plan = FaultPlan(with_own_names(fault, without_alias) for fault in self)
+        # Only the check uses the hosts that the zones have now. The injector gets the zones
+        # themselves, because further hosts may join them before a fault starts.
         plan.of_hosts(zones).check((*world.hosts, *zones))
         target = SimTarget(world) if isinstance(world, World) else LiveTarget(world)
         injector = Injector(target, plan, recorder=world.recorder)
@@ -96,18 +118,26 @@ class FaultPlan:
         return injector
 
     def of_hosts(self, zones: Zones) -> "FaultPlan":
-        """Return the plan with the hosts of each zone that it names; see `kactors.faults.zones`."""
-        return FaultPlan(tuple(part for fault in self for part in without_zones(fault, zones)))
+        """Return the plan with each zone replaced by its hosts; see `kactors.faults.zones`."""
+        faults: list[Fault] = []
+        for fault in self:
+            faults += without_zones(fault, zones)  # the crash of a zone is one crash for each host
+        return FaultPlan(tuple(faults))
 
     def without(self, *indices: int) -> "FaultPlan":
         """Return the plan without the faults at these indexes."""
-        gone = {range(len(self.faults))[index] for index in indices}
-        return FaultPlan(tuple(f for n, f in enumerate(self.faults) if n not in gone))
+        removed = {self._position(index) for index in indices}
+        kept = [fault for index, fault in enumerate(self.faults) if index not in removed]
+        return FaultPlan(tuple(kept))
 
     def replaced(self, index: int, fault: Fault) -> "FaultPlan":
         """Return the plan with another fault at this index; its order may change."""
-        index = range(len(self.faults))[index]
+        index = self._position(index)
         return FaultPlan((*self.faults[:index], fault, *self.faults[index + 1 :]))
+
+    def _position(self, index: int) -> int:
+        """Convert a negative index as a list does, and raise `IndexError` if it is out of range."""
+        return range(len(self.faults))[index]
 
     def parts(self, count: int) -> tuple["FaultPlan", ...]:
         """Split the plan into this many parts of nearly equal size, none of them empty.
@@ -115,7 +145,9 @@ class FaultPlan:
         Delta debugging tests each part alone, and then the plan without that part (`complement`).
         """
         count = min(count, len(self.faults))
-        edges = [len(self.faults) * n // count for n in range(count + 1)] if count else [0]
+        if count == 0:
+            return ()
+        edges = [len(self.faults) * number // count for number in range(count + 1)]
         return tuple(FaultPlan(self.faults[begin:end]) for begin, end in pairwise(edges))
 
     def complement(self, part: "FaultPlan") -> "FaultPlan":
@@ -138,18 +170,20 @@ class FaultPlan:
         Names such as ``@leader`` are resolved by the world.
 
         Raises:
-            UnknownHostError: it has not; the message names the host, and similar names.
+            UnknownHostError: a host is unknown; the message names it, and similar names.
         """
         known = tuple(hosts)
         for index, fault in enumerate(self.faults):
             for name in fault.hosts():
-                if not name.startswith(SYMBOL) and name not in known:
+                is_role = name.startswith(SYMBOL)
+                if not is_role and name not in known:
                     raise _unknown_host_error(index, fault, name, known)
             for pattern in _address_patterns(fault):
-                of_host = pattern.partition("/")[0]
-                if not (
-                    of_host in fault.named_roles() or any(matches(of_host, one) for one in known)
-                ):
+                # The actor's part is not checked, because actors may start at any later time.
+                host_pattern = pattern.partition("/")[0]
+                if host_pattern in fault.named_roles():
+                    continue
+                if not any(matches(host_pattern, host) for host in known):
                     raise _unknown_host_error(index, fault, pattern, known)
 
     def to_python(self) -> str:
@@ -161,6 +195,7 @@ class FaultPlan:
 
 def _address_patterns(fault: Fault) -> Iterator[str]:
     """Yield the patterns for addresses in a fault and in its triggers."""
+    # Each class of faults has its own fields, so patterns are found by their types.
     parts: list[object] = [getattr(fault, field.name) for field in attrs.fields(type(fault))]
     parts += fault.triggers()
     for part in parts:
@@ -177,8 +212,12 @@ def _address_patterns(fault: Fault) -> Iterator[str]:
 def _unknown_host_error(
     index: int, fault: Fault, name: str, known: tuple[str, ...]
 ) -> UnknownHostError:
-    near = get_close_matches(name.partition("/")[0], known, n=3, cutoff=0.5) or known[:10]
+    """Return an error that suggests similar names, or else the first few hosts."""
+    suggestions = get_close_matches(name.partition("/")[0], known, n=3, cutoff=0.5)
+    if not suggestions:
+        suggestions = list(known[:10])
+    guess = " or ".join(map(repr, suggestions)) if suggestions else "to add hosts first"
     return UnknownHostError(
         f"fault {index}, {fault!r}, names {name!r}, and there is no such host: "
-        f"did you mean {' or '.join(map(repr, near)) or 'to add hosts first'}?"
+        f"did you mean {guess}?"
     )
