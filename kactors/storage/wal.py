@@ -1,22 +1,32 @@
-"""A segmented write-ahead log.
+"""A write-ahead log: an append-only sequence of records that survives crashes, as etcd has one.
 
 Theory of operation
 ===================
+
+A *record* is a type number and a payload of bytes. On disk it is wrapped in a *frame* with a
+checksum. The log is a directory of files called *segments*, so that old records can be *released*
+by deleting whole files. A record is *durable* once it survives a power failure.
+
+`Wal` queues records and decides when to write them. `LogEnd` does the writing, at the end of the
+last segment, and `SegmentSupply` provides it with new files. The format is defined in
+`kactors.storage.segment`, and `kactors.storage.recovery` reads an existing log. All of them use the
+`Disk` interface, so the log works on both real and simulated disks.
 
 `Wal.append` adds records in memory, `Wal.sync` makes them durable. The first task that calls `sync`
 writes all appended records, of any task, in one call, and syncs once; tasks that call it meanwhile
 wait, and the first of them does the same for all of them (*group commit*). Disk operations run one
 after the other, and are never cancelled half way.
 
-When a batch does not fit, the *segment* is closed and the next one begins. Recovery relies on the
-order: everything in the old segment is durable before the new one gets its name; the new one's name
-is durable before anything is written to it, and before the old one's last frame announces it.
+The records of one `Wal.append` are a *batch*. When a batch does not fit, the segment is closed and
+the next one begins. Recovery relies on this order:
 
-A write or a sync that fails breaks the log for good. The page cache may then show bytes that will
-never reach the medium, and a repeated sync would succeed without writing them, so nothing is
-retried. After a restart, `Wal.open` writes the doubtful part again.
+1. Everything in the old segment is made durable.
+2. The new file gets its name, and that name is made durable.
+3. Only then is anything written to it, and a last frame in the old segment announces it.
 
-The format is defined in `kactors.storage.segment`, recovery in `kactors.storage.recovery`.
+A write or a sync that fails *breaks* the log for good. The page cache may then show bytes that will
+never reach the disk, and a repeated sync would succeed without writing them, so nothing is retried.
+After a restart, `Wal.open` writes the part that may not be durable again.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
@@ -38,6 +48,7 @@ from kactors.storage.log_end import LogEnd, ObservableLock, SegmentSupply
 from kactors.storage.recovery import Recovery, read_log
 from kactors.storage.segment import PAYLOAD_BYTES_MAX, TYPE_MAX, Record, SegmentHeader, framed_bytes
 
+#: The default size of a segment, which is also that of etcd.
 SEGMENT_BYTES: Final = 64 * 1000 * 1000
 
 
@@ -48,14 +59,19 @@ class _Batch(NamedTuple):
     framed_bytes: int
 
 
-class _Writes:
-    """Counts the writes of all open `Wal` objects of one directory."""
+class _WriteCounter:
+    """Counts the writes of all open `Wal` objects of one directory, to detect a second writer.
+
+    Each `Wal` remembers the count after its own latest write. If the count differs at its next
+    write, another one has written in between, and it fails instead of corrupting the log.
+    """
 
     count = 0
 
 
-# A lock would keep out a restarted actor, whose predecessor has not closed its log.
-_WRITES: Final[WeakValueDictionary[tuple[int, str], _Writes]] = WeakValueDictionary()
+#: The counters by the identity of the disk and by directory. A lock on the directory would not do:
+#: a component that has failed does not close its log, and must be able to open it after a restart.
+_WRITE_COUNTERS: Final[WeakValueDictionary[tuple[int, str], _WriteCounter]] = WeakValueDictionary()
 
 
 @classes.frozen(kw_only=True)
@@ -64,9 +80,10 @@ class WalStatistics:
 
     Attributes:
         appended: records taken by `Wal.append`.
-        written_bytes: frames handed to the disk.
+        written_bytes: the size of the frames that were handed to the disk.
         syncs: syncs of a segment's records; fewer than calls of `Wal.sync` if those came
             together.
+        segments: the number of segments that the log has now.
     """
 
     appended: int
@@ -91,13 +108,17 @@ class Wal:
         self._supply = supply
         self._end = end
         self._segment_bytes = segment_bytes
-        self._queue: list[_Batch] = []
-        self._last = self._last_found = end.written
-        self._turn = ObservableLock()
-        self._release_turn = ObservableLock()
-        self._failure: BaseException | None = None
+        self._queue: list[_Batch] = []  # appended, but not yet written
+        # The number of the last appended record. Always `end.durable <= end.written <= _last`.
+        self._last = end.written
+        self._last_at_open = end.written
+        # A task can wait until such a lock is released (`wait_over`) without acquiring it.
+        self._write_lock = ObservableLock()  # held while `end` writes or syncs
+        self._release_lock = ObservableLock()  # held while segments are deleted
+        self._failure: BaseException | None = None  # the error that has broken the log
         self._closed = False
-        self._writes, self._known_writes = _Writes(), 0
+        self._writes = _WriteCounter()  # `open` replaces it by the shared one
+        self._known_writes = 0
 
     @classmethod
     async def open(
@@ -139,21 +160,22 @@ class Wal:
             await disk.make_directory(directory)
         elif not await disk.exists(directory):
             raise _missing_error(directory)
-        # What is seen may not be durable yet, if only the process had died.
+        # After a crash of only the process, names can be visible that are not durable yet.
         for above in (*ancestors_of(directory), directory):
             await disk.sync_directory(above)
-        writes = _WRITES.setdefault((id(disk), directory), _Writes())
-        known_writes = writes.count
+        writes = _WRITE_COUNTERS.setdefault((id(disk), directory), _WriteCounter())
+        known_writes = writes.count  # before reading, so that a write during recovery is detected
         existing = await read_log(disk, directory)
         if existing is None and not create:
             raise _missing_error(directory)
         filled_bytes = segment_bytes if preallocate else 0
         supply = SegmentSupply(disk, directory, filled_bytes=filled_bytes)
-        await supply.clear()
+        await supply.clear()  # removes the unfinished files of an earlier run
         if existing is None:
             end = await LogEnd.create(supply, metadata, carried_types, ahead_bytes=ahead_bytes)
             recovery = Recovery(created=True, metadata=metadata)
         else:
+            # This also cuts off a last write that a crash has left incomplete ("torn").
             end = await LogEnd.mend(
                 disk, directory, supply, existing, carried_types, ahead_bytes=ahead_bytes
             )
@@ -186,7 +208,7 @@ class Wal:
     def statistics(self) -> WalStatistics:
         """Return the log's counters since it was opened."""
         return WalStatistics(
-            appended=self._last - self._last_found,
+            appended=self._last - self._last_at_open,
             written_bytes=self._end.written_bytes,
             syncs=self._end.syncs,
             segments=len(self._end.segments),
@@ -211,7 +233,9 @@ class Wal:
         records = tuple(records)
         size = _framed_bytes(records)
         for record in records:
-            if type(record[1]) is not bytes:  # its owner may change it before it is written
+            # A mutable payload is copied, because the caller may change it before it is written.
+            # A record may be a plain tuple, so its payload is taken by position.
+            if type(record[1]) is not bytes:
                 records = tuple(Record(type_, bytes(payload)) for type_, payload in records)
                 break
         self._queue.append(_Batch(records, size))
@@ -225,7 +249,7 @@ class Wal:
         uses it, nothing else waits to be written, and no new segment is needed.
         """
         return (
-            not (self._queue or self._turn.busy or self._closed or self._failure is not None)
+            not (self._queue or self._write_lock.busy or self._closed or self._failure is not None)
             and self._end.offset + size_bytes <= self._segment_bytes
             and self._end.quick
         )
@@ -237,7 +261,8 @@ class Wal:
             RecordTooLargeError, ValueError: as `append`; no record was added.
             WalBrokenError: the disk failed.
         """
-        _framed_bytes(records)  # only to check them: the caller cannot know the size of frames
+        _framed_bytes(records)  # called only for its checks
+        # The size is not checked again, because the caller's estimate cannot include the frames.
         assert self.quick(0), "ask `quick` first: this would have to wait"
         self._last += len(records)
         try:
@@ -260,10 +285,10 @@ class Wal:
         self._check_usable()
         number = self._last
         while self._end.written < number:
-            if self._turn.busy:
-                await self._turn.wait_over()
+            if self._write_lock.busy:
+                await self._write_lock.wait_over()
             else:
-                await self._in_turn(self._write)
+                await self._run_exclusively(self._write)
             self._check_unbroken()
 
     async def sync(self) -> None:
@@ -279,11 +304,13 @@ class Wal:
         """
         self._check_usable()
         number = self._last
+        # Group commit: the sync that is under way may cover these records. If it does not, the
+        # first task that wakes up syncs for all who have waited.
         while self._end.durable < number:
-            if self._turn.busy:
-                await self._turn.wait_over()
+            if self._write_lock.busy:
+                await self._write_lock.wait_over()
             else:
-                await self._in_turn(self._write_and_sync)
+                await self._run_exclusively(self._write_and_sync)
             self._check_unbroken()
 
     async def cut(self) -> None:
@@ -300,7 +327,7 @@ class Wal:
             self._count_write()
             await self._end.begin_segment()
 
-        await self._in_turn(write_and_cut)
+        await self._run_exclusively(write_and_cut)
 
     async def release(self, number: int) -> None:
         """Delete the segments that hold only records before ``number``, never the last.
@@ -313,6 +340,7 @@ class Wal:
 
         async def delete() -> None:
             segments = self._end.segments
+            # The oldest segment ends just before the first record of the next one.
             while len(segments) > 1 and segments[1].first <= number:
                 await self._disk.delete(join(self._directory, segments[0].name))
                 # After each file, oldest first: a crash must not leave a gap between segments.
@@ -320,7 +348,7 @@ class Wal:
                 del segments[0]
 
         # With a lock of its own, so that appends need not wait for deletions.
-        await self._in_turn(delete, self._release_turn)
+        await self._run_exclusively(delete, self._release_lock)
 
     async def keep_prepared(self) -> None:
         """Keep a next segment prepared, until cancelled.
@@ -344,13 +372,14 @@ class Wal:
             if self._failure is not None:
                 return
             with uninterruptible(cancel_scope(shield=True)):
-                while self._turn.busy:
-                    await self._turn.wait_over()
+                while self._write_lock.busy:
+                    await self._write_lock.wait_over()
                 self._check_unbroken()
-                await self._in_turn(self._write_and_sync)
+                await self._run_exclusively(self._write_and_sync)
+                # Recovery knows that a record was durable from a later frame, so one is added after
+                # the last records. If another `Wal` has written since, it would overwrite its data.
                 if self._writes.count == self._known_writes:
-                    # The last records have no later frame that proves them durable.
-                    await self._in_turn(self._end.mark)
+                    await self._run_exclusively(self._end.mark)
         finally:
             await self._end.close()
 
@@ -371,17 +400,18 @@ class Wal:
                 f"the log in {self._directory!r} has failed before: restart and open it again"
             ) from self._failure
 
-    async def _in_turn(
-        self, work: Callable[[], Awaitable[None]], turn: ObservableLock | None = None
+    async def _run_exclusively(
+        self, work: Callable[[], Awaitable[None]], lock: ObservableLock | None = None
     ) -> None:
         """Run disk work exclusively and without cancellation; a failure breaks the log."""
-        turn = turn or self._turn
-        while turn.busy:
-            await turn.wait_over()
+        if lock is None:
+            lock = self._write_lock
+        while lock.busy:
+            await lock.wait_over()
             self._check_usable()
         # The batch has records of other tasks, which the cancellation of this one must not lose.
         with uninterruptible(cancel_scope(shield=True)):
-            turn.begin()
+            lock.begin()
             try:
                 await work()
             except (OSError, RuntimeInterfaceError) as error:
@@ -390,9 +420,10 @@ class Wal:
                 self._failure = error  # a bug, or the host's end: it is unknown what was written
                 raise
             finally:
-                turn.end()
+                lock.end()
 
     def _count_write(self) -> None:
+        """Record a write that is about to begin; raise if another `Wal` has written meanwhile."""
         if self._writes.count != self._known_writes:
             raise OSError("another `Wal` has written there, but each needs its own directory")
         self._writes.count = self._known_writes = self._known_writes + 1
@@ -407,13 +438,14 @@ class Wal:
     async def _write(self) -> None:
         """Write the queued records, starting new segments as needed."""
         queue, end = self._queue, self._end
-        # Counted once: a steady stream of appends would otherwise keep this write from its sync.
+        # Batches that are appended meanwhile do not prolong the loop. Otherwise a steady stream of
+        # appends would delay the sync after it forever.
         waiting = len(queue)
         while waiting > 0:
             self._count_write()
             if end.offset + queue[0].framed_bytes > self._segment_bytes and not end.empty:
                 await end.begin_segment()
-            if waiting == 1:
+            if waiting == 1:  # the usual case, which needs no list of records
                 await end.write(queue.pop(0).records)
                 return
             batches = self._take_fitting()
@@ -426,7 +458,7 @@ class Wal:
         count = size = 0
         for batch in self._queue:
             size += batch.framed_bytes
-            if count and size > room:
+            if count > 0 and size > room:
                 break
             count += 1
         batches = self._queue[:count]

@@ -1,19 +1,26 @@
-"""One direction between two hosts, and the verdict on each message that takes it.
+"""The model of network links: decides the delay, loss and duplication of each message.
 
 Theory of operation
 ===================
 
-A *link* is the connection from one host to another, in one direction. It has a latency, and any
-number of *rules*, each set by an *owner* (a fault, or the network's present state). For each
-message it returns a tuple of delays: one for each copy that arrives, none if the message is lost,
-`HELD` if it has to wait until a rule changes.
+A `Link` is the connection from one host to another, in one direction. It has a latency, and any
+number of *rules*, such as "lose a tenth of the messages" or "hold all messages back" (a *clog*).
+`LinkRules` holds all links and rules of a *world*, the set of hosts in one test. Each rule has an
+*owner*, usually the name of the fault that has set it, by which it is removed again.
 
-The random stream of the latency depends on source, target and kind of message. Each rule has its
-own streams, and uses the same number of random numbers for each message, whatever the result. So
-adding or removing a rule only changes the messages that it affects.
+A rule has three forms. A `LinkRule` says what happens to messages. An `OwnedRule` adds the owner
+and the hosts. An `AppliedRule` is an owned rule on one link, with its random state for that link.
 
-`kactors.transport.sim` and `kactors.transport.faulty` apply the delays; this module does not wait
-itself.
+For each message, `Link.judge` returns a tuple of delays: one for each copy that arrives, none if
+the message is lost, or `HELD` if it has to wait until a rule changes. This module does not wait
+itself: `kactors.transport.sim` and `kactors.transport.faulty` apply the delays. All times are *true
+time*, the world's own clock, which faults of the hosts' clocks do not change.
+
+A failure must stay reproducible when unrelated faults are removed from a test. So random numbers
+come from many independent *streams*, each derived from the seed and a name. The latency has a
+stream for each source, target and kind of message. Each rule has its own streams, and uses the same
+number of random numbers for each message, whatever the result. So adding or removing a rule only
+changes the messages that it affects.
 """
 
 from array import array
@@ -40,7 +47,7 @@ Delays = tuple[int, ...]
 
 
 HELD: Final[Delays] = (-1,)
-"""The verdict on a message that waits until the rules of its link change."""
+"""The result for a message that waits until the rules of its link change."""
 
 
 class Link:
@@ -50,20 +57,23 @@ class Link:
         source: the host that sends.
         target: the host that receives.
         rules: the active rules in the order in which they were set; usually empty.
-        flows: the number of `MessageFlow` objects between its hosts; no message may bypass them.
+        flows: the number of `MessageFlow` objects between its hosts. These queue messages for
+            retransmission, as TCP does, so while there are any, new messages must not bypass them.
         horizon_ns: the arrival of the latest message that was not overtaken; no later
             message arrives before it unless it is reordered.
-        shortcut_ns: the arrival of the latest message that took a shortcut.
+        shortcut_ns: the arrival of the latest message that `kactors.actors.shortcuts` has sent, an
+            optimization that bypasses the transport on healthy links.
         lost: messages lost, by reason: ``cut``, ``loss``, ``backlog``, and what the network adds.
-        timing: its ticks make messages arrive together; None if latencies are exactly as drawn.
+        timing: if set, arrivals are rounded to multiples of its *tick*, so that messages arrive
+            together, as on a busy machine. None if latencies are exactly as drawn.
     """
 
     __slots__ = (
-        "_ahead",
-        "_judged",
+        "_drawn_latencies",
         "_latency",
+        "_latency_sources",
         "_seed",
-        "_sources",
+        "_tick_draws",
         "flows",
         "horizon_ns",
         "lost",
@@ -82,12 +92,14 @@ class Link:
         self.horizon_ns = self.shortcut_ns = -1
         self.lost: dict[str, int] = {}
         self.timing: Timing | None = None
-        self._judged = 0
+        self._tick_draws = 0  # gives each rounding to a tick its own random number
         self._seed = seed
         self._latency = latency
-        self._sources: dict[int, BlockStream | Sampler] = {}
-        # The next latencies in nanoseconds, the last one first, by the kind of message.
-        self._ahead: dict[int, array[int]] = {}
+        # By the kind of message. The built-in distributions draw a whole block of latencies at
+        # once, which is faster. Any other has a sampler, which draws one at a time.
+        self._latency_sources: dict[int, BlockStream | Sampler] = {}
+        # The unused rest of each block, in nanoseconds; the next latency is at the end.
+        self._drawn_latencies: dict[int, array[int]] = {}
 
     @property
     def clogged(self) -> bool:
@@ -96,30 +108,30 @@ class Link:
 
     def draw(self, kind: int) -> int:
         """Draw the latency of the next message of a kind, in nanoseconds."""
-        ahead = self._ahead.get(kind)
-        if ahead:
-            return ahead.pop()
-        latency, source = self._latency, self._sources.get(kind)
+        drawn = self._drawn_latencies.get(kind)
+        if drawn:
+            return drawn.pop()
+        latency, source = self._latency, self._latency_sources.get(kind)
         if source is None:
             key = (self._seed, "latency", self.source, self.target, kind)
             if type(latency) in LATENCIES:  # a subclass may have another sampler
                 source = BlockStream(*key)
             else:
                 source = latency.sampler(stream(*key))
-            self._sources[kind] = source
+            self._latency_sources[kind] = source
         if not isinstance(source, BlockStream):
             return source()
         assert isinstance(latency, Distribution), "only these are drawn in blocks"
-        ahead = self._ahead[kind] = array("q", latency.at(source.block()))
+        drawn = self._drawn_latencies[kind] = array("q", latency.at(source.block()))
         # Reversed, because taking from the end of an array moves nothing.
-        ahead.reverse()
-        return ahead.pop()
+        drawn.reverse()
+        return drawn.pop()
 
     def reseed(self, seed: int) -> None:
         """Draw latencies from another seed's streams from now on."""
         self._seed = seed
-        self._sources.clear()
-        self._ahead.clear()
+        self._latency_sources.clear()
+        self._drawn_latencies.clear()
 
     @property
     def silent(self) -> bool:
@@ -140,24 +152,24 @@ class Link:
         through_clog: bool = False,
         ordered: bool = True,
     ) -> Delays:
-        """Return the verdict on a message sent now, under the rules in force.
+        """Return the delays of a message that is sent now, under the active rules.
 
         Without a rule that reorders, messages of a link arrive in order, as over a TCP connection.
 
         Args:
             now_ns: true time; never less than at an earlier call.
-            kind: the kind of the envelope; chance is keyed by it.
+            kind: the kind of the envelope, such as a request; it selects the random streams.
             size: bytes of payload.
             through_clog: whether the message was held already, so that a clogged link lets it pass.
-            ordered: whether the message keeps its place among the others of the link. One of
-                a byte stream does not: each connection has an order of its own.
+            ordered: whether the message keeps its place among the others of the link. A TCP segment
+                does not, because each connection restores its own order.
         """
         for applied in self.rules:
             if applied.setting.rule.clog and not through_clog:
                 # Nothing is drawn: the message is judged again when it is let go.
-                applied.setting.felt.messages += 1
+                applied.setting.felt.messages += 1  # see `LinkRules.felt`
                 return HELD
-        fate = Fate()
+        fate = Fate()  # Each rule adds its effect: a delay, a loss, or copies ("echoes").
         for applied in self.rules:
             applied.meet(fate, now_ns, kind, size)
         # A reordered message does not move the horizon; otherwise later ones would queue behind it
@@ -178,19 +190,21 @@ class Link:
             added_ns: the delay that rules add to the link's latency.
             ordered: whether it arrives after all earlier messages, and before all later ones.
         """
-        ahead = self._ahead.get(kind)  # as `draw` begins, which saves a call for each message
-        arrival_ns = now_ns + (ahead.pop() if ahead else self.draw(kind))
-        if (timing := self.timing) is not None:  # up or down to a tick, the nearer one more often
-            self._judged += 1
+        # The first lines of `draw` are repeated here, which saves a call for each message.
+        drawn = self._drawn_latencies.get(kind)
+        arrival_ns = now_ns + (drawn.pop() if drawn else self.draw(kind))
+        if (timing := self.timing) is not None:
+            # Adding a random fraction of a tick and rounding down keeps the average latency.
+            self._tick_draws += 1
             tick_ns = timing.tick_ns
-            arrival_ns += floor(timing.number(arrival_ns, self._judged, "tick") * tick_ns)
+            arrival_ns += floor(timing.number(arrival_ns, self._tick_draws, "tick") * tick_ns)
             arrival_ns -= arrival_ns % tick_ns
             if arrival_ns < now_ns:  # `max` would take several times as long
                 arrival_ns = now_ns
         if added_ns:
             arrival_ns += added_ns
         if ordered:
-            # Equal times would not do: what happens at one instant happens in any order.
+            # Strictly later, because the simulation runs simultaneous events in any order.
             if arrival_ns <= self.horizon_ns:
                 arrival_ns = self.horizon_ns + 1
             self.horizon_ns = arrival_ns
@@ -229,6 +243,10 @@ class LinkRules:
     Args:
         latency_of: the latency between two hosts; `LAN` by default.
         timing: varies the default latencies. Those that the user has chosen are kept.
+
+    Attributes:
+        on_change: called with each link whose rules may have changed, for example in order to
+            release held messages.
     """
 
     def __init__(
@@ -236,12 +254,12 @@ class LinkRules:
     ) -> None:
         self._seed = seed
         self.timing = timing or Timing(seed)
-        self._has_ticks = latency_of is None
+        self._has_default_latency = latency_of is None
         self._latency_of = latency_of or same_everywhere(LAN)
         self._links: dict[tuple[str, str], Link] = {}
-        self._settings: list[OwnedRule] = []
-        self._spared: frozenset[str] = frozenset()
-        self._felt: dict[str, Felt] = {}
+        self._owned_rules: list[OwnedRule] = []
+        self._spared: frozenset[str] = frozenset()  # see `spare`
+        self._felt: dict[str, Felt] = {}  # the affected messages by owner; outlives the rules
         self.on_change: list[Callable[[Link], object]] = []
 
     @property
@@ -251,14 +269,14 @@ class LinkRules:
 
     def is_plain(self, source: str, target: str) -> bool:
         """Return whether a link has neither a rule nor a latency that the user has chosen."""
-        return self._has_ticks and not self.link(source, target).rules
+        return self._has_default_latency and not self.link(source, target).rules
 
     def link(self, source: str, target: str) -> Link:
         """Return the link from one host to another; always the same object."""
         link = self._links.get((source, target))
         if link is None:
             link = Link(self._seed, source, target, self._latency_of(source, target))
-            link.timing = self._ticking()
+            link.timing = self._timing_of_links()
             self._links[source, target] = link
             self._refresh(link)
         return link
@@ -268,10 +286,10 @@ class LinkRules:
         self._seed = seed
         for link in self._links.values():
             link.reseed(seed)
-            link.timing = self._ticking()
+            link.timing = self._timing_of_links()
 
-    def _ticking(self) -> Timing | None:
-        return self.timing if self._has_ticks and self.timing.tick_ns else None
+    def _timing_of_links(self) -> Timing | None:
+        return self.timing if self._has_default_latency and self.timing.tick_ns else None
 
     def links(self) -> tuple[Link, ...]:
         """Return the links that have been used so far."""
@@ -289,15 +307,15 @@ class LinkRules:
         """
         felt = self._felt.setdefault(owner, Felt())
         new = OwnedRule(owner, _hosts_or_all(source), _hosts_or_all(target), rule, felt)
-        self._settings = [old for old in self._settings if old.key != new.key]
-        self._settings.append(new)
+        self._owned_rules = [old for old in self._owned_rules if old.key != new.key]
+        self._owned_rules.append(new)
         self._refresh_affected_links(new)
 
     def clear(self, owner: str) -> None:
         """Remove all rules of an owner, and release the messages that they held."""
-        gone = [setting for setting in self._settings if setting.owner == owner]
-        self._settings = [setting for setting in self._settings if setting.owner != owner]
-        for setting in gone:
+        removed = [setting for setting in self._owned_rules if setting.owner == owner]
+        self._owned_rules = [setting for setting in self._owned_rules if setting.owner != owner]
+        for setting in removed:
             self._refresh_affected_links(setting)
 
     def clear_all(self) -> None:
@@ -307,7 +325,7 @@ class LinkRules:
 
     def owners(self) -> tuple[str, ...]:
         """Return the owners of rules in force, in the order in which they began."""
-        return tuple(dict.fromkeys(setting.owner for setting in self._settings))
+        return tuple(dict.fromkeys(setting.owner for setting in self._owned_rules))
 
     def felt(self, owner: str) -> int:
         """Return the number of messages affected by an owner's present and former rules."""
@@ -320,17 +338,18 @@ class LinkRules:
         self._refresh_and_notify(list(self._links.values()))
 
     def _refresh_affected_links(self, setting: OwnedRule) -> None:
+        """Update the existing links that a rule covers; others get their rules when created."""
         sources, targets = setting.sources, setting.targets
-        # Whichever is fewer, the links or the pairs: a fault between two hosts must not visit all
-        # links of a large cluster.
+        # Iterate over the links or over the rule's pairs of hosts, whichever are fewer: a fault
+        # between two hosts must not visit all links of a large cluster. None stands for all hosts.
         if sources is None or targets is None or len(sources) * len(targets) > len(self._links):
-            met = [
+            affected = [
                 link for link in self._links.values() if setting.covers(link.source, link.target)
             ]
         else:
             pairs = [(source, target) for source in sorted(sources) for target in sorted(targets)]
-            met = [self._links[pair] for pair in pairs if pair in self._links]
-        self._refresh_and_notify(met)
+            affected = [self._links[pair] for pair in pairs if pair in self._links]
+        self._refresh_and_notify(affected)
 
     def _refresh_and_notify(self, changed: list[Link]) -> None:
         for link in changed:
@@ -347,8 +366,9 @@ class LinkRules:
             return
         before = {applied.setting: applied for applied in link.rules}
         settings: list[OwnedRule] = []
-        for setting in self._settings:
-            # Both directions of a fault cover a link between hosts that are on both of its sides.
+        for setting in self._owned_rules:
+            # A two-way fault sets one rule for each direction, and these mirror each other. If its
+            # two groups of hosts overlap, both rules can cover a link, but only one may apply.
             if setting.covers(link.source, link.target) and not any(map(setting.mirrors, settings)):
                 settings.append(setting)
         link.rules = tuple(
@@ -358,6 +378,7 @@ class LinkRules:
 
 
 def _hosts_or_all(hosts: Hosts) -> frozenset[str] | None:
+    """Return a set of hosts, or None for all hosts."""
     if hosts == ANY:
         return None
     return frozenset([hosts] if isinstance(hosts, str) else hosts)

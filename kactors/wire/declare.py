@@ -1,4 +1,14 @@
-"""The decorators that declare messages, and exceptions that are sent like messages."""
+"""The decorators that declare the messages and errors which actors send to each other.
+
+Actors exchange bytes, never objects of arbitrary classes. So a class must be declared before its
+instances can be sent: `message` declares a class of messages, and `remote_error` an exception that
+a handler raises and its caller, perhaps on another host, catches.
+
+Both turn the annotations of the class into fields, as a dataclass does, and add it to a `Registry`
+under a *tag*. The tag is a name such as ``"shop.order"``, which is sent with each encoded message,
+so that the receiver can find the class. The type of each field needs a *wire form*, which means
+that `kactors.wire` can encode it.
+"""
 
 import dataclasses
 from collections.abc import Callable
@@ -53,9 +63,12 @@ def message(
     _require_tag(tag, "message")
 
     def declare_message(cls: type[T]) -> type[T]:
+        # `define` returns a new class, because slots cannot be added to an existing one.
         frozen: type[T] = define(cls, frozen=True, slots=True, weakref_slot=False, kw_only=kw_only)
         registry.add(frozen, tag)
-        for base in vars(cls).get("__orig_bases__", ()):  # such as ``Request[list[Job]]``
+        # A base such as `Request[list[Job]]` names the type of the response. `mention` records the
+        # classes in it that have no tag, such as a dataclass `Job`, so that they are known by name.
+        for base in vars(cls).get("__orig_bases__", ()):
             mention(base, registry.is_message)
         if shared:
             allow_sharing(frozen)
@@ -95,12 +108,18 @@ def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E
         if not issubclass(cls, Exception):
             raise DeclarationError(f"{cls.__qualname__} is not an exception: use @message")
         exception: Any = define(cls, slots=False, auto_exc=True)
+        # Methods of these two types are written in C, so the user's class has not overridden them.
+        has_builtin_reduce = isinstance(exception.__reduce__, MethodDescriptorType)
+        has_builtin_str = isinstance(exception.__str__, WrapperDescriptorType)
         for field in attrs.fields(exception):
-            if field.kw_only and isinstance(exception.__reduce__, MethodDescriptorType):
+            if field.kw_only and has_builtin_reduce:
+                # `pickle` and `copy` would pass this field by position, which fails.
                 exception.__reduce__ = reduce_error
             if field.name == "args":
-                exception.args = ()  # hides Python's attribute, which is set to all fields
-        if isinstance(exception.__str__, WrapperDescriptorType):  # that of a built-in exception
+                # `BaseException.args` is set to the values of all fields. A plain class attribute
+                # hides it, so that the user's field of this name keeps its own value.
+                exception.args = ()
+        if has_builtin_str:
             exception.__str__ = _describe_error
         registry.add(exception, tag)
         return cast("type[E]", exception)
@@ -113,16 +132,18 @@ def evolve(message: T, /, **changes: Any) -> T:
 
     It is equivalent to `dataclasses.replace`.
     """
-    copy: Callable[..., T] = attrs.evolve
+    copy: Callable[..., T] = attrs.evolve  # The type checker does not know that T is of attrs.
     return copy(message, **changes)
 
 
 def _require_tag(tag: object, decorator: str) -> None:
+    """Reject a decorator without parentheses, which gets the class in place of the tag."""
     if not isinstance(tag, str):
         raise DeclarationError(f'@{decorator} needs a tag, as in @{decorator}("shop.order")')
 
 
 def _describe_error(error: attrs.AttrsInstance) -> str:
+    """Return the text of a remote error: the first line of its docstring, and its fields."""
     summary = (type(error).__doc__ or type(error).__name__).strip().partition("\n")[0]
     fields = ", ".join(
         f"{attribute.name}={getattr(error, attribute.name)!r}"

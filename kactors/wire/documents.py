@@ -1,4 +1,7 @@
-r"""YAML and JSON files, read as kubectl reads them.
+r"""Reads YAML and JSON files, such as manifests, as kubectl reads them.
+
+`read_documents` is the entry point. It decodes the bytes, splits the text into documents, and
+parses each as JSON if it looks like JSON, and otherwise as YAML (`kactors.wire.yaml_values`).
 
 YAML is interpreted as by Go's parser (sigs.k8s.io/yaml): ``12:30`` and dates are text, ``0644`` and
 ``0o644`` are octal, ``yes`` is true, all keys are text, and merged keys take effect in their order.
@@ -43,19 +46,28 @@ __all__ = [
     "utf8_lines",
 ]
 
+#: The size limit of a file; it is applied to the number of characters after decoding.
 BYTES_MAX: Final = 64 << 20
 
-_MARK: Final = "\ufeff"
-#: Empty lines and comments, and the mark with which Notepad begins a file.
-_SPACE: Final = re.compile(r"(?:[ \t\ufeff]*(?:#[^\r\n\x85\u2028\u2029]*)?\r*(?:\n|\Z))*\ufeff*")
-_BRACE: Final = re.compile(r"[ \t]*(?=\{)")
-_END: Final = re.compile(r"\s*^\.\.\.[ \t]*(?:\r?\n|\Z)", re.MULTILINE)
+#: The byte-order mark, with which some editors on Windows begin a file.
+_BOM: Final = "\ufeff"
+#: Empty lines, comments and byte-order marks before a document.
+_BLANK_LINES: Final = re.compile(
+    r"(?:[ \t\ufeff]*(?:#[^\r\n\x85\u2028\u2029]*)?\r*(?:\n|\Z))*\ufeff*"
+)
+_SPACE_BEFORE_BRACE: Final = re.compile(r"[ \t]*(?=\{)")
+#: The line ``...``, which may end a document.
+_END_MARKER: Final = re.compile(r"\s*^\.\.\.[ \t]*(?:\r?\n|\Z)", re.MULTILINE)
+#: The line ``---`` between two documents, perhaps with a comment.
 _SEPARATOR: Final = re.compile(r"^---[ \t]*(?:#.*)?\r?(?:\n|\Z)", re.MULTILINE)
+#: The start of a directive, such as ``%YAML 1.1``.
 _DIRECTIVE: Final = re.compile(r"\s*%")
+#: A brace before a quoted key, a closing brace or the end. ``{a: 1}`` can only be YAML.
 _JSON_BEGINS: Final = re.compile(r'[ \t]*\{\s*(?:"|\}|\Z)')
+#: Half of a UTF-16 surrogate pair, which an escape in JSON can produce.
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
-#: Encodings by their byte-order marks. That of UTF-32 begins with that of UTF-16.
-_WIDE: Final = {
+#: Encodings by their byte-order marks. UTF-32 is first, as its mark begins like that of UTF-16.
+_ENCODING_BY_BOM: Final = {
     codecs.BOM_UTF32_LE: "UTF-32",
     codecs.BOM_UTF32_BE: "UTF-32",
     codecs.BOM_UTF16_LE: "UTF-16",
@@ -66,7 +78,7 @@ _WIDE: Final = {
 def read_documents(
     data: bytes | str, repeated: list[tuple[int, str]] | None = None
 ) -> Iterator[Document]:
-    """Yield the documents of a file, of which an empty one is left out or has the value None.
+    """Yield the documents of a file, in order. An empty one is left out or has the value None.
 
     Args:
         data: the contents of the file.
@@ -79,17 +91,22 @@ def read_documents(
     text = data if isinstance(data, str) else decoded(data)
     if len(text) > BYTES_MAX:
         raise MalformedDocument(f"the text is longer than {BYTES_MAX >> 20} MiB: split it")
-    offset, line, aliased = 0, 1, 0
+    offset = 0
+    line = 1  # the line at `offset`, for messages
+    # The values that YAML aliases have added in all documents. They are limited, because a few
+    # nested aliases can expand to billions of values.
+    aliased = 0
     while offset < len(text):
-        start = _end_of_match(_SPACE, text, offset)
+        start = _end_of_match(_BLANK_LINES, text, offset)
         line += text.count("\n", offset, start)
         offset = start
-        if (end := _end_of_match(_SEPARATOR, text, offset)) > offset:
-            pass
+        # Each branch consumes a separator or a document, and sets `end` to the position after it.
+        if separator := _SEPARATOR.match(text, offset):
+            end = separator.end()
         elif _JSON_BEGINS.match(text, offset) and (parsed := _json_value(text, offset, line)):
             value, end = parsed
             yield Document(value, line)
-            end = _end_of_match(_END, text, end)
+            end = _end_of_match(_END_MARKER, text, end)
         else:
             end = _end_of_document(text, offset)
             for document in _parse_yaml_part(text, offset, end, line, repeated):
@@ -107,20 +124,22 @@ def decoded(data: bytes, *, lenient: bool = False) -> str:
     The encoding is UTF-8 unless the mark names another: Windows PowerShell writes UTF-16.
 
     Args:
-        lenient: whether to make the best of invalid bytes, in order to see what kind of file it is.
+        lenient: whether to replace invalid bytes instead of raising an error. This is for callers
+            that only want to find out what kind of file it is.
 
     Raises:
         MalformedDocument: the bytes are not text in that encoding.
     """
     encoding = _encoding_of(data)
     if lenient:
-        return data.decode(encoding, "replace").replace("\0", "").removeprefix(_MARK)
+        return data.decode(encoding, "replace").replace("\0", "").removeprefix(_BOM)
+    # In UTF-16 and UTF-32, an ASCII character has zero bytes, which would be valid UTF-8.
     if encoding == "UTF-8" and b"\0" in data[:4]:
         raise MalformedDocument(
             "this text is UTF-16 or UTF-32 without a byte-order mark, or binary: save it as UTF-8"
         )
     try:
-        return data.decode(encoding).removeprefix(_MARK)
+        return data.decode(encoding).removeprefix(_BOM)
     except UnicodeDecodeError as problem:
         before = data[: problem.start].decode(encoding, "replace")
         raise MalformedDocument(
@@ -144,10 +163,14 @@ def utf8_lines(lines: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def _encoding_of(data: bytes) -> str:
-    return next((name for mark, name in _WIDE.items() if data.startswith(mark)), "UTF-8")
+    for mark, encoding in _ENCODING_BY_BOM.items():
+        if data.startswith(mark):
+            return encoding
+    return "UTF-8"
 
 
 def _end_of_match(pattern: re.Pattern[str], text: str, offset: int) -> int:
+    """Return the position after a match at ``offset``; ``offset`` itself if there is no match."""
     match = pattern.match(text, offset)
     return offset if match is None else match.end()
 
@@ -156,8 +179,9 @@ def _end_of_match(pattern: re.Pattern[str], text: str, offset: int) -> int:
 
 
 def _end_of_document(text: str, offset: int) -> int:
-    """Return the end of the YAML document at a position, after its separator."""
+    """Return the end of the YAML document at a position: the start of the next separator."""
     for separator in _SEPARATOR.finditer(text, offset):
+        # A separator after a directive belongs to the same document.
         if separator.start() > offset and not _DIRECTIVE.match(text, offset, separator.start()):
             return separator.start()
     return len(text)
@@ -166,15 +190,16 @@ def _end_of_document(text: str, offset: int) -> int:
 def _parse_yaml_part(
     text: str, start: int, end: int, line: int, repeated: list[tuple[int, str]] | None = None
 ) -> Iterator[Document]:
+    """Parse ``text[start:end]``, which begins at line ``line`` of the file, as YAML."""
     part = text[start:end]
-    if (mark := part.find("\n" + _MARK)) >= 0:
+    if (mark := part.find("\n" + _BOM)) >= 0:
         error_line = line + part.count("\n", 0, mark + 1)
         raise MalformedDocument(
             "a byte-order mark begins this line: where files were joined, put '---' between them",
             error_line,
         )
     if not part.endswith("\n"):
-        part += "\n"  # kubectl reads line by line, and gives each its end
+        part += "\n"  # as kubectl does; it matters for a literal block at the end of the file
     yield from yaml_documents(part, line, repeated)
 
 
@@ -188,7 +213,7 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
         MalformedDocument: the text is neither JSON nor YAML.
     """
     try:
-        value, end = _DECODER.raw_decode(text, _end_of_match(_BRACE, text, start))
+        value, end = _DECODER.raw_decode(text, _end_of_match(_SPACE_BEFORE_BRACE, text, start))
         return _as_kubectl_reads(value, line), end
     except RecursionError:
         raise MalformedDocument(TOO_DEEP, line) from None
@@ -196,17 +221,16 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
         raise MalformedDocument("a number is too large: quote it", line) from None
     except json.JSONDecodeError as problem:
         column = problem.colno
-        message, error_line = (
-            f"this is not valid JSON: {problem.msg}",
-            line + text.count("\n", start, problem.pos),
-        )
+        message = f"this is not valid JSON: {problem.msg}"
+        error_line = line + text.count("\n", start, problem.pos)
         if not text[problem.pos :].strip() or problem.msg.startswith("Unterminated"):
             message += ": the text ends too early, it may have been cut off"
-    except MalformedDocument:
+    except MalformedDocument:  # It is a `ValueError`, which the next clause must not catch.
         raise
     except ValueError as problem:  # from the hooks of the decoder, or a number is too long
         message, error_line, column = str(problem), line, 0
-    # It may be YAML in braces, whose reader also knows the line of a key that stands twice.
+    # The text may still be YAML in braces. If it is not, the JSON error is reported, except for a
+    # duplicate key: only the YAML reader knows the line of that.
     end = _end_of_document(text, start)
     try:
         list(_parse_yaml_part(text, start, end, line))
@@ -235,8 +259,11 @@ _DECODER: Final = json.JSONDecoder(
 
 
 def _as_kubectl_reads(value: Any, line: int) -> Any:
-    """Convert numbers and strings as kubectl does, and check the nesting depth."""
-    stack = [(value, 1)]
+    """Convert the numbers and strings of a JSON value in place, and check the nesting depth.
+
+    As in kubectl, a whole number is an integer if it fits into Go's int64, and a float otherwise.
+    """
+    stack = [(value, 1)]  # the collections that are still to be visited, with their depths
     while stack:
         node, depth = stack.pop()
         if depth > DEPTH_MAX:
@@ -249,7 +276,7 @@ def _as_kubectl_reads(value: Any, line: int) -> Any:
         for key, item in list(inner):
             if isinstance(item, str):
                 if _SURROGATE.search(item):
-                    node[key] = joined(item)
+                    node[key] = joined(item)  # Half of a pair becomes U+FFFD, as in Go.
             elif isinstance(item, dict | list):
                 stack.append((item, depth + 1))
             elif isinstance(item, float):
