@@ -1,4 +1,21 @@
-"""The base of all actors."""
+"""The base class of all actors: the interface against which users write their components.
+
+An *actor* is a named object on a *host* (a machine or a process), with the address ``host/name``.
+Its *handlers* are the methods that receive its messages. It communicates in three ways: by one-way
+messages (`Actor.send`), by requests with one response (`Actor.request`), and by streams of events
+(`Actor.open_stream`). The same code runs in a *simulated world*, with virtual time and a simulated
+network, and in a *live world*, with real ones. In a *guest run*, a live world uses trio on top of
+a running asyncio loop.
+
+`Actor` has almost no logic. Its methods delegate to three objects, which it reaches through
+``self.life``:
+
+* The `Life` holds the state of this instance: its mailbox (the queue of waiting messages), its
+  tasks and its timers. It ends when the actor stops or fails.
+* The *cell*, ``life.cell``, holds what outlasts a restart, such as the actor's name. It acts as the
+  *supervisor*: after a failure, it creates a new instance with a new life.
+* The *system*, ``life.system``, holds all actors of the host, and sends their messages.
+"""
 
 from __future__ import annotations
 
@@ -76,11 +93,13 @@ class Actor(AsyncioUser):
     serial: ClassVar[bool] = False
     restart_policy: ClassVar[RestartPolicy | None] = None
 
-    #: Set before `on_start`; the life that this instance is.
+    #: The state that the framework keeps for this instance. It is set after ``__init__`` and
+    #: before `on_start`, so that subclasses need not pass it through their constructors.
     life: Life
 
     def __init_subclass__(cls, **options: Any) -> None:
         super().__init_subclass__(**options)
+        # Mistakes in a subclass are reported when it is defined, and not at its first message.
         check_reply_types(cls)
         check_hooks(cls)
 
@@ -106,6 +125,7 @@ class Actor(AsyncioUser):
         Its name in `logging` is the full name of the actor's class, such as ``shop.Shelf``.
         """
         name = f"{type(self).__module__}.{type(self).__qualname__}"
+        # The cell is looked up for each record, because `__init__` may already create the logger.
         return ActorLogger(
             logging.getLogger(name), lambda: self.life.cell if hasattr(self, "life") else None
         )
@@ -113,7 +133,12 @@ class Actor(AsyncioUser):
     def random(self, *key: str | int) -> Random:
         """Return a new random stream for ``key``, which differs after each restart of the actor."""
         life = self.life
-        number = f"{life.cell.generation}.{life.number}" if life.cell.generation else life.number
+        # The number of the life makes the stream differ after a restart. A host remembers that
+        # count only for the latest actors that have ended, so it may begin again for a name that is
+        # reused. The generation then keeps the streams distinct.
+        number: int | str = life.number
+        if life.cell.generation:
+            number = f"{life.cell.generation}.{life.number}"
         return self.host.random("actor", self.name, number, *key)
 
     # -- to be overridden ---------------------------------------------------------------
@@ -160,6 +185,7 @@ class Actor(AsyncioUser):
                 It was not sent.
             AddressError: ``target`` is not an address.
         """
+        # `as_address` also accepts an `Address`. Here and below, the test only saves that call.
         if type(target) is not Address:
             target = as_address(target)
         self.life.outgoing.send(self.life.address, target, message)
@@ -226,6 +252,7 @@ class Actor(AsyncioUser):
         """
         if type(target) is not Address:
             target = as_address(target)
+        # This method is not `async`: returning the coroutine saves a frame for each request.
         return self.life.outgoing.request(self.life.address, target, message, timeout=timeout)
 
     def request_later(
@@ -246,10 +273,12 @@ class Actor(AsyncioUser):
 
         Args:
             target: the actor that serves the request.
+            take: the callback, which gets the response or the exception.
             source: the address given as the sender; this actor's by default. The response comes to
                 this actor in any case.
-            directly: hand the request and its response over as they are where that is possible: in
-                the live world, to an actor of the same host. Nothing bounds the response then.
+            directly: pass the request and its response as objects, without encoding them, where
+                that is possible: in the live world, to an actor of the same host. The response
+                then has no size limit.
 
         Raises:
             MessageTooLargeError, EncodeError: the request was not sent, and ``take`` is not called.
@@ -261,8 +290,8 @@ class Actor(AsyncioUser):
         if type(source) is not Address:
             source = life.address if source is None else as_address(source)
         outgoing = life.outgoing
-        ask = outgoing.request_directly if directly else outgoing.request_later
-        return ask(source, target, message, partial(life.take_answer, take))
+        send_request = outgoing.request_directly if directly else outgoing.request_later
+        return send_request(source, target, message, partial(life.take_answer, take))
 
     def withdraw(self, request: int) -> None:
         """Stop waiting for the response to a `request_later`; harmless if it has arrived."""
@@ -289,11 +318,12 @@ class Actor(AsyncioUser):
             AddressError: ``target`` is not an address.
         """
         life = self.life
-        return Ref(
-            life if life.cell.is_in_process else life.system, life.address, as_address(target)
-        )
+        # A simulated process (`WorldHost.deploy_process`) can be killed, and must send nothing
+        # after that. So the references of its actors send through their life, which ends with it.
+        sender = life if life.cell.is_in_process else life.system
+        return Ref(sender, life.address, as_address(target))
 
-    # -- living -------------------------------------------------------------------------
+    # -- tasks, timers, children and watches --------------------------------------------
 
     def start_soon(self, async_fn: AsyncFunction, *args: Any, name: str | None = None) -> None:
         """Start ``async_fn(*args)`` as a task that is cancelled when the actor stops or fails.

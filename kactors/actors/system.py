@@ -1,4 +1,21 @@
-"""The actor system of one life of one host: its actors, their messages and their requests."""
+"""The actor system of a host: starts its actors, and connects them to the network.
+
+Each *host* (a simulated or real machine) has one `System` from its start until it crashes or shuts
+down. A restart creates a new one, with the next *incarnation* number. The system is mainly the
+place where the parts are put together, and these parts use its methods and attributes:
+
+* A `Cell` for each actor holds its name, and restarts it after failures. Each run of the actor
+  between two restarts is a `Life`. A `Family` is the set of actors that one parent supervises.
+* On the way out, `Outgoing` encodes messages and tracks the requests that await a response, and
+  `Sender` passes each message, in an `Envelope` with its addresses, to the `Transport`.
+* On the way in, `Receiver` passes each envelope to its actor, or to the request that it answers. A
+  message that no actor can take is a *dead letter*, and is only counted and logged.
+* `StreamTable` holds both ends of *streams*, which are requests that are answered by many events.
+* `SystemActor` is a built-in actor that serves other hosts on behalf of the system itself.
+
+Tasks are structured as in trio: a *nursery* owns a group of tasks, and a *shielded* cancel scope
+ignores the cancellation of the code around it. `System.run` uses both to stop things in order.
+"""
 
 from __future__ import annotations
 
@@ -56,9 +73,14 @@ DRAIN_SECONDS: Final = 1.0
 """Seconds for sending queued messages when a system stops."""
 
 NAMES_MAX: Final = 100
-"""The number of ended actors whose lives are still counted if their name is used again."""
+"""The number of ended actors for which the system remembers how many lives they had.
+
+If a name is used again, the count continues, so that the new actor gets other random numbers. The
+limit keeps a host with many short-lived actors from growing without bound.
+"""
 
 _START_POLL_SECONDS: Final = 0.01
+"""The interval at which `SystemActor.enqueue` checks whether an actor has finished starting."""
 
 
 class System:
@@ -69,8 +91,9 @@ class System:
 
     Args:
         transport: carries envelopes to other hosts.
-        loopback: whether it carries an envelope to this host itself, too; this is the case in a
-            simulation, where such envelopes take part in the order of events.
+        loopback: whether the transport also carries envelopes between actors of this host. This is
+            the case in a simulation, where such envelopes take part in the order of events.
+        timing: the timeouts and intervals of streams.
         recorder: records the starts and ends of actors; may be None.
         on_life: called with ``start``, ``fail`` or ``stop``, and the actor's address; not when the
             host crashes.
@@ -81,16 +104,16 @@ class System:
         address: the sender of the messages that come from no actor.
         cells: the actors, by name.
         kept_down: the names of the actors that must not start; see `WorldHost.keep_down`.
-        processes: see `WorldHost.deploy_process`.
+        processes: the names of the actors that act as processes; see `WorldHost.deploy_process`.
         outgoing: the outgoing messages, requests and streams of this host's actors.
         dead_letters: the messages that no actor has received.
-        large_answers: answers that wait to be fetched.
+        large_answers: responses too large for one envelope, which wait to be fetched in parts.
         fetches: the number of large answers that are being sent.
         failures: the number of times that an actor ended with an error.
         family: the top-level actors, while the system runs.
         shutdown_deadline: the time by `now` for work in flight, once a shutdown has begun.
         on_shutdown: called when a shutdown begins, with the hosts that stop together.
-        unfinished: the pieces of background work that a shutdown waits for.
+        unfinished: the number of pieces of background work that a shutdown waits for.
         has_ended: whether the system has stopped for good, as opposed to not having begun.
     """
 
@@ -113,12 +136,16 @@ class System:
         self.cells: dict[str, Cell] = {}
         self.kept_down: Set[str] = frozenset()
         self.processes: Collection[str] = ()
-        self.failures = self.fetches = self.unfinished = 0
+        self.failures = 0
+        self.fetches = 0
+        self.unfinished = 0
         self.family: Family | None = None
         self.shutdown_deadline: float | None = None
         self.on_shutdown: list[Callable[[Set[str]], None]] = []
         self.has_ended = False
         self.dead_letters = DeadLetters(host, recorder, expected=expect_crashes)
+        # `encode_shared` remembers the message, so that a receiver in this process need not decode
+        # it. That pays off only if most receivers are in this process.
         codec = encode_shared if loopback or self.mostly_local else encode
         self.large_answers = LargeAnswers(self.start_soon, codec)
         self.sender = Sender(
@@ -132,23 +159,26 @@ class System:
         )
         self.receiver = Receiver(self)
         self.observation = None if observer is None else Observation(observer, self.outgoing)
-        if self.observation is not None:  # replaced, so that other hosts pay nothing for it
+        if self.observation is not None:
+            # The method is replaced, so that hosts without an observer need not test for one.
             self.outgoing.request = self.observation.request  # type: ignore[method-assign]
         self.address = Address(host.name, SYSTEM)
         self._loopback = loopback
         self._recorder = recorder
         self._on_life = on_life
-        self._received: Counter[str] = Counter()  # by lives that have ended
-        self._lives: dict[str, int] = {}  # of the latest actors that have ended
-        self._forgotten = 0  # the number of names that were dropped from there
-        self._nursery: Nursery | None = None
-        self._early_tasks: list[Callable[[], None]] = []
+        # The messages that ended lives have received, by tag; running lives count their own.
+        self._received_by_ended: Counter[str] = Counter()
+        self._lives_of_ended: dict[str, int] = {}  # by name, oldest first; see `NAMES_MAX`
+        self._forgotten_names = 0  # the number of names that were dropped from that table
+        self._nursery: Nursery | None = None  # owns the actors' tasks; None unless they run
+        self._early_tasks: list[Callable[[], None]] = []  # calls of `start_soon` before `run`
 
     #: Set for a live process whose actors mostly talk to each other, so that they share messages as
     #: in the simulated world. Elsewhere the table of shared messages would be filled in vain.
     mostly_local = False
 
-    # `kactors.actors.shortcuts.system` replaces these two parts.
+    # The subclass in `kactors.actors.shortcuts.system` replaces these two parts with faster ones,
+    # which bypass the transport while the simulated network is healthy.
     _new_stream_table: Callable[..., StreamTable] = StreamTable
     _new_outgoing: Callable[..., Outgoing] = Outgoing
 
@@ -184,7 +214,7 @@ class System:
         """Return the host's monotonic time in seconds."""
         return self.host.clock.monotonic_ns() / NANOSECONDS
 
-    # -- lives --------------------------------------------------------------------------
+    # -- starting and stopping ----------------------------------------------------------
 
     async def run(self, begin: Callable[[System], None]) -> None:
         """Listen, call ``begin`` to start the first actors, and run until cancelled.
@@ -193,62 +223,76 @@ class System:
         sent.
 
         Raises:
-            BaseExceptionGroup: an actor gave up (`GaveUpError`), or met a bug.
+            BaseExceptionGroup: an actor failed too often to be restarted (`GaveUpError`), or
+                raised an error that ends the run, such as a failed assertion.
         """
+        # A cancellation from outside reaches only `outer`, because the rest is shielded. A task in
+        # `outer` passes it on to the actors (see `_run_actors`). So the tasks in `networking` keep
+        # running while the actors stop, and are cancelled only after the transport was drained.
         try:
             async with open_nursery() as outer:
                 with cancel_scope(shield=True):
-                    async with open_nursery() as ground:
-                        await self._start_transport(outer, ground)
-                        ground.start_soon(self.streams.keep, name="streams")
+                    async with open_nursery() as networking:
+                        await self._start_transport(outer, networking)
+                        networking.start_soon(self.streams.keep, name="streams")
                         if not self._loopback:
+                            # This task delivers the messages between actors of this host.
                             carry = self.sender.carry_local
-                            ground.start_soon(carry, self.receiver.deliver, name="local")
+                            networking.start_soon(carry, self.receiver.deliver, name="local")
                         try:
                             await self._run_actors(begin, outer)
                         finally:
                             drain = 0.0 if self.silent else DRAIN_SECONDS
                             await self.transport.aclose(drain_seconds=drain)
-                        ground.cancel_scope.cancel("the actors have ended")
+                        networking.cancel_scope.cancel("the actors have ended")
                 outer.cancel_scope.cancel("the actors have ended")
         finally:
             self.silence()
             self.streams.close("this host's actors were stopped")
 
-    async def _start_transport(self, outer: Nursery, ground: Nursery) -> None:
+    async def _start_transport(self, outer: Nursery, networking: Nursery) -> None:
+        """Start the transport; give up soon after ``outer`` is cancelled, despite the shield."""
+
         async def limit_start() -> None:
             try:
                 await sleep_forever()
-            finally:  # not at once, because a short program may have queued messages already
+            finally:  # `outer` was cancelled.
+                # The start gets some more time, because a short program may have queued messages.
                 starting.deadline = self.now() + DRAIN_SECONDS
 
         deliver: Deliver = self.receiver.deliver
         with cancel_scope() as starting:
-            if not self._loopback:  # a simulated transport starts at once, and knows of pauses
+            # A simulated transport needs neither: it starts at once, and holds back the messages
+            # for a paused host by itself.
+            if not self._loopback:
                 outer.start_soon(limit_start)
                 deliver = self._deliver_live
-            self.transport.watch_lives(partial(self._after_pause, self._life_is_over))
-            await self.transport.start(deliver, ground)
+            self.transport.watch_lives(partial(self._after_pause, self._on_peer_ended))
+            await self.transport.start(deliver, networking)
 
     def _deliver_live(self, envelope: Envelope) -> None:
-        if self.host.paused:  # tested here too, because the general call slows each message
+        """Deliver an envelope of a real transport, unless the host is paused or has crashed."""
+        # `_after_pause` tests this too, but calling it would slow down every message.
+        if self.host.paused:
             self._after_pause(self.receiver.deliver, envelope)
         elif not self.sender.silent:  # a fault can crash the host in the middle of a batch
             self.receiver.deliver(envelope)
 
     def _after_pause(self, function: Callable[..., None], *args: object) -> None:
-        """Call a function now, or when the host resumes."""
+        """Call a function now or, if a fault has paused the host, when it resumes."""
         if self.host.paused and isinstance(self.host, HostState):
             self.host.when_resumed(partial(copy_context().run, self._after_pause, function, *args))
         else:
             function(*args)
 
-    def _life_is_over(self, host: str, incarnation: int, waiting: Set[int]) -> None:
+    def _on_peer_ended(self, host: str, incarnation: int, waiting: Set[int]) -> None:
         """Fail the requests to an incarnation of another host that has ended."""
         self.streams.on_life_over(host, incarnation)
         self.outgoing.on_life_over(host, waiting)
 
     async def _run_actors(self, begin: Callable[[System], None], outer: Nursery) -> None:
+        """Start the first actors, and run them until ``outer`` is cancelled."""
+
         async def pass_on_cancellation() -> None:
             try:
                 await sleep_forever()
@@ -290,7 +334,7 @@ class System:
             nursery: fails if the supervisor gives up; this system's by default.
 
         Raises:
-            NameTakenError: an actor of this name lives here.
+            NameTakenError: the host already has an actor of this name.
             NotAliveError: the system does not run.
         """
         family = self.family if nursery is None else Family(nursery, may_rest=False)
@@ -303,7 +347,7 @@ class System:
     ) -> Address:
         """Start an actor as a member of a family; see `start`."""
         if (other := self.cells.get(name)) is not None:
-            if other.restarts is False:
+            if other.restarts is False:  # It is ending, and will not be restarted.
                 raise NameTakenError(
                     f"{other.address} is still stopping: watch it, and use its name in `on_down`"
                 )
@@ -314,18 +358,25 @@ class System:
         return cell.address
 
     def earlier_lives(self, name: str) -> tuple[int, int]:
-        """Return `Cell.lives` and `Cell.generation` for a new actor."""
-        return self._lives.pop(name, 0), self._forgotten
+        """Return `Cell.lives` and `Cell.generation` for a new actor.
+
+        The first is the number of lives that earlier actors of this name had, if that is still
+        known. The second distinguishes the actor from those whose count was forgotten.
+        """
+        return self._lives_of_ended.pop(name, 0), self._forgotten_names
 
     def start_soon(self, async_fn: AsyncFunction, *args: Any, name: str) -> None:
-        """Run a task for as long as there are actors; before the system runs, it waits."""
+        """Start a task that is cancelled with the actors; before `run`, it is started later."""
         if self._nursery is not None:
             self._nursery.start_soon(async_fn, *args, name=name)
         elif not self.has_ended:
             self._early_tasks.append(partial(self.start_soon, async_fn, *args, name=name))
 
     def _find_server(self, target: Address, kind: type) -> LaterRequests | None:
-        """Return the local handler for unencoded requests of a type, if its actor is running."""
+        """Return the handler to which `Actor.request_later` can pass a request without encoding it.
+
+        That requires a running actor on this host, with a `serves_later` handler for ``kind``.
+        """
         if not self.sender.is_direct(target):
             return None
         cell = self.cells.get(target.name)
@@ -355,10 +406,10 @@ class System:
         name = cell.address.name
         if self.cells.get(name) is cell:
             del self.cells[name]
-            self._lives[name] = cell.lives
-            if len(self._lives) > NAMES_MAX:
-                del self._lives[next(iter(self._lives))]
-                self._forgotten += 1
+            self._lives_of_ended[name] = cell.lives
+            if len(self._lives_of_ended) > NAMES_MAX:
+                del self._lives_of_ended[next(iter(self._lives_of_ended))]
+                self._forgotten_names += 1
 
     def note(self, cell: Cell, what: str, reason: str = "") -> None:
         """Record an event of an actor in the trace."""
@@ -394,7 +445,7 @@ class System:
     def counts(self) -> tuple[dict[str, int], dict[str, int]]:
         """Return the numbers of sent and received messages, by tag."""
         sent = {tag_of(kind): count for kind, count in self.outgoing.sent.items()}
-        received = self._received.copy()
+        received = self._received_by_ended.copy()
         for cell in self.cells.values():
             if cell.life is not None:
                 received.update(cell.life.received())
@@ -412,7 +463,7 @@ class System:
             return
         if life is not None:
             for tag, count in life.received().items():
-                self._received[tag] += count
+                self._received_by_ended[tag] += count
         event = "stop" if reason == "stopped" else "fail"
         self.note(cell, event, reason)
         if self._on_life is not None:
@@ -420,9 +471,10 @@ class System:
 
 
 class SystemActor(Actor):
-    """Reports the actors of its host, notifies watchers of their ends, hands out large answers."""
+    """The built-in actor of each host, which serves requests about the host's other actors."""
 
-    # Each watch from another host is a stream, and a refusal would report a living actor as down.
+    # There is no limit on requests, because each `Actor.watch` from another host is an open stream,
+    # and its refusal would report a running actor as down.
     mailbox = MailboxPolicy(requests_max=sys.maxsize)
 
     def __init__(self, system: System) -> None:
@@ -438,7 +490,9 @@ class SystemActor(Actor):
             await out.send(Down(cell.state.value))
         else:
             reason = await cell.end_of_life()
-            with cancel_scope(shield=True):  # an actor that gives up takes this one with it
+            # If the actor has failed too often, the whole system is being cancelled, including this
+            # handler. The watcher must still be told.
+            with cancel_scope(shield=True):
                 await out.send(Down(reason))
 
     @streams
@@ -456,25 +510,38 @@ class SystemActor(Actor):
     @serves
     async def enqueue(self, request: Enqueue, sender: Address) -> Enqueued:
         """Wait until an actor has started and has room, and give it a message."""
+        # The mailbox of this actor has no limit, so the default one is applied here.
         if self.life.requests > Actor.mailbox.requests_max:
             raise OverloadedError(str(self.address), Actor.mailbox.requests_max)
         target = Address(self.address.host, request.name)
-        envelope = Envelope(Kind.SEND, sender, 0, target, 0, 0, 0, -1, request.payload)
-        awaited = None
+        envelope = Envelope(
+            kind=Kind.SEND,
+            source=sender,
+            source_incarnation=0,
+            target=target,
+            target_incarnation=0,
+            id=0,
+            number=0,
+            deadline_ns=-1,
+            payload=request.payload,
+        )
+        full_mailbox = None
         try:
+            # The cell is looked up after each wait, because the actor may have ended meanwhile.
             while (cell := self._system.cells.get(request.name)) is not None:
                 if cell.state is CellState.STARTING:
                     await sleep(_START_POLL_SECONDS)
                 elif cell.life and cell.handlers is not None and cell.life.mailbox.is_full:
-                    awaited = cell.life.mailbox
-                    await awaited.wait_for_room()
+                    full_mailbox = cell.life.mailbox
+                    await full_mailbox.wait_for_room()
                 else:
                     break
             if error := self._system.receiver.deliver_message(envelope):
                 raise error
         finally:
-            if awaited is not None:  # the message may not have used the room that it was offered
-                awaited.offer_room()
+            # If this message has not used the free place, the next waiting sender must get it.
+            if full_mailbox is not None:
+                full_mailbox.offer_room()
         return Enqueued()
 
     @handles
@@ -485,19 +552,19 @@ class SystemActor(Actor):
 
     @handles
     def follow_probe(self, probe: CycleProbe) -> None:
-        """Take the next step in the search for a cycle of requests."""
+        """Take the next step in the search for serial actors that wait for each other."""
         with suppress(ValueError):  # a malformed probe must not crash this actor
             self._system.receiver.follow_probe(probe)
 
     @serves
     def inspect(self, request: Inspect) -> SystemReport:
-        """Report on this host's actors; names in order."""
+        """Report on this host's actors, sorted by name."""
         del request
         return report(self._system)
 
 
 def report(system: System) -> SystemReport:
-    """Describe a system: its actors' suspension points, its queues and its counters."""
+    """Describe a system: where its actors are waiting, its queues and its counters."""
     sent, received = system.counts()
     return SystemReport(
         host=system.host.name,

@@ -1,8 +1,21 @@
-"""The runtime interface: everything that a task can wait for, in either world.
+"""The runtime interface: the protocols for tasks, time and cancellation that all code here uses.
 
-Names and semantics are trio's. As in trio, scheduling (tasks, time, cancellation)
-depends on the calling context. The clock, disk and random streams of a host are
-available through `current_host`.
+Code written for kactors runs unchanged in two kinds of *world*: a simulated one with virtual time,
+and a live one on asyncio or trio. So it never calls those libraries itself. It calls the functions
+of `kactors.runtime`, such as ``sleep``, which forward to ``current.runtime``. That is an object of
+the protocol `Runtime`, which each world implements, and installs while it runs.
+
+Names and semantics are trio's:
+
+* A `Nursery` owns tasks, like an `asyncio.TaskGroup`.
+* A `CancelScope` is a block that can be cancelled, or that has a deadline.
+* A *checkpoint* is an ``await`` of a runtime function. Other tasks may run there, and a
+  cancellation is raised there.
+
+A `Waiter`, which trio does not have, is the primitive below locks, events and channels.
+
+Each task belongs to a *host*, a simulated or real machine. The clock, disk and random streams of
+the caller's host are available through `current_host`.
 """
 
 from collections.abc import Awaitable, Callable
@@ -23,6 +36,7 @@ def name_of(async_fn: AsyncFunction) -> str:
     """Return the name of an async function for messages, even if it is wrapped in a partial."""
     while isinstance(async_fn, partial):
         async_fn = async_fn.func
+    # A callable object has no name of its own, so that of its class is used.
     name: str = getattr(async_fn, "__qualname__", type(async_fn).__qualname__)
     return name
 
@@ -157,62 +171,65 @@ class Waiter(Protocol[T]):
 class Runtime(Protocol):
     """The implementation of the runtime interface by one world.
 
+    Most methods implement the public function of the same name, which has the full description.
+
     Attributes:
-        batch: see `kactors.runtime.batch`.
+        batch: postpones work that several events have in common, such as a write to a socket, so
+            that it is done once; see `kactors.runtime.batch`.
     """
 
     batch: Batch
 
     def sleep(self, seconds: float) -> Awaitable[None]:
-        """See `kactors.runtime.sleep`."""
+        """Wait for a duration."""
         ...
 
     def sleep_until(self, deadline: float) -> Awaitable[None]:
-        """See `kactors.runtime.sleep_until`."""
+        """Wait until a time."""
         ...
 
     def sleep_forever(self) -> Awaitable[None]:
-        """See `kactors.runtime.sleep_forever`."""
+        """Wait until cancelled."""
         ...
 
     def checkpoint(self) -> Awaitable[None]:
-        """See `kactors.runtime.checkpoint`."""
+        """Let other tasks run, and raise if cancelled."""
         ...
 
     def checkpoint_if_cancelled(self) -> Awaitable[None]:
-        """See `kactors.runtime.checkpoint_if_cancelled`."""
+        """Raise if cancelled."""
         ...
 
     def cancel_shielded_checkpoint(self) -> Awaitable[None]:
-        """See `kactors.runtime.cancel_shielded_checkpoint`."""
+        """Let other tasks run, but never raise."""
         ...
 
     def current_time(self) -> float:
-        """See `kactors.runtime.current_time`."""
+        """Return the host's monotonic time in seconds."""
         ...
 
     def current_time_ns(self) -> int:
-        """See `kactors.runtime.current_time_ns`."""
+        """Return that time in nanoseconds."""
         ...
 
     def current_effective_deadline(self) -> float:
-        """See `kactors.runtime.current_effective_deadline`."""
+        """Return the earliest deadline of the scopes around the caller."""
         ...
 
     def current_host(self) -> Host:
-        """See `kactors.runtime.current_host`."""
+        """Return the caller's host."""
         ...
 
     def open_nursery(self) -> AbstractAsyncContextManager[Nursery]:
-        """See `kactors.runtime.open_nursery`."""
+        """Return a context manager for a new nursery."""
         ...
 
     def cancel_scope(self, *, deadline: float, shield: bool) -> CancelScope:
-        """See `kactors.runtime.cancel_scope`."""
+        """Return a new cancel scope."""
         ...
 
     def waiter(self) -> Waiter[Any]:
-        """See `kactors.runtime.waiter`."""
+        """Return a new waiter."""
         ...
 
     def waiting(self, nursery: Nursery) -> tuple[str, ...]:
@@ -220,15 +237,15 @@ class Runtime(Protocol):
         ...
 
     def cancelled_class(self) -> type[BaseException]:
-        """See `kactors.runtime.cancelled_class`."""
+        """Return the exception that this runtime raises for a cancellation."""
         ...
 
 
-class _Nobody:
+class _NoRuntime:
     """The runtime outside of a running world; every function raises an error."""
 
     def __init__(self) -> None:
-        self.batch = Batch()
+        self.batch = Batch()  # It is data and not a function, so reading it must not raise.
 
     def __getattr__(self, name: str) -> Any:
         raise NoRuntimeError(
@@ -239,7 +256,10 @@ class _Nobody:
 
 
 class RuntimeChoice:
-    """Stands for several live runtimes in one process, and passes each call to the caller's own.
+    """A proxy that passes each call to the runtime of the caller's event loop.
+
+    `current` holds only one object. This one is installed while a process has several live runtimes
+    at once, so that the usual case of a single runtime needs no lookup.
 
     Args:
         choose: returns the runtime of the event loop on which the caller runs.
@@ -253,12 +273,16 @@ class RuntimeChoice:
 
 
 class _Current:
-    """The runtime of the running world; a simulation may replace that of a live world."""
+    """Holds the runtime of the running world.
+
+    A simulation that is run from within a live world replaces that world's runtime until it
+    returns.
+    """
 
     __slots__ = ("runtime",)
 
     def __init__(self) -> None:
-        self.runtime: Runtime = _Nobody()
+        self.runtime: Runtime = _NoRuntime()
 
     def use(self, runtime: Runtime) -> Runtime:
         """Set the running world's runtime; return the previous one, which must be restored."""
@@ -266,9 +290,13 @@ class _Current:
         return before
 
     def resolve(self) -> Runtime:
-        """Return the caller's runtime, to be kept and used from other contexts as well."""
+        """Return the caller's actual runtime, and never a `RuntimeChoice`.
+
+        The result can be stored, and means the same runtime when another thread or loop uses it.
+        """
         runtime = self.runtime
         return runtime.choose() if isinstance(runtime, RuntimeChoice) else runtime
 
 
+#: One object for the whole process. It is not a context variable, because every wait reads it.
 current = _Current()

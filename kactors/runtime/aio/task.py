@@ -1,18 +1,28 @@
-"""The state that the runtime keeps for an asyncio task, and the delivery of its cancellation.
+"""Delivers the cancellation of kactors' cancel scopes to asyncio tasks.
 
 Theory of operation
 ===================
 
-Two conventions meet in one task. The functions of `kactors.runtime` follow trio: inside a cancelled
-scope every one of them raises. asyncio libraries expect a single `asyncio.CancelledError`, after
-which they may await their cleanup, such as the rollback of a transaction. Each side gets what it
-expects. A wait of the runtime checks the task's scope itself. Any other wait is interrupted by one
-call of `asyncio.Task.cancel`, which is repeated only if the task is still in the cancelled scope
-after `REPEAT_SECONDS`.
+`kactors.runtime` (here "the runtime") offers trio's *cancel scopes*: blocks of code that can be
+cancelled, or *shielded* from the cancellation of the blocks around them. This package implements
+them on asyncio, and keeps a `TaskState` for each task that uses them.
+
+Two conventions meet in one task. The functions of the runtime follow trio: inside a cancelled scope
+every one of them raises. asyncio libraries expect a single `asyncio.CancelledError`, after which
+they may await their cleanup, such as the rollback of a transaction. Each side gets what it expects:
+
+* A wait of the runtime checks the task's scope before it begins (`TaskState.check`), and is ended
+  through `Wait.give_up` if the scope is cancelled meanwhile.
+* Any other wait is interrupted by one call of `asyncio.Task.cancel`, which is repeated only if the
+  task is still in the cancelled scope after `REPEAT_SECONDS`.
 
 A cancellation that does not come from a scope, but from `asyncio.timeout` or a call of
 `Task.cancel` by other code, is called *native* here. No scope catches it, and no shield stops it,
 except one that was passed to `kactors.runtime.functions.uninterruptible`.
+
+Both kinds raise the same exception, so they are told apart by counting. asyncio counts each call of
+`Task.cancel` as a *request* in `Task.cancelling`, until `Task.uncancel` *withdraws* it. `TaskState`
+counts the requests that it has made for scopes, and all others are native.
 """
 
 from __future__ import annotations
@@ -28,7 +38,7 @@ if TYPE_CHECKING:
     from kactors.runtime.aio.scope import AsyncioCancelScope
 
 REPEAT_SECONDS: Final = 5.0
-"""How long a cancelled task may await asyncio libraries before it is cancelled again."""
+"""The time for which a cancelled task may await asyncio libraries until it is cancelled again."""
 
 MESSAGE: Final = "cancelled by a cancel scope of kactors"
 
@@ -60,13 +70,14 @@ class TaskState:
             something else.
         notified: whether the cancellation of ``scope`` was raised in the task.
         requests: how many of the task's cancellation requests were made by scopes.
-        native_when_notified: the value of `native_requests` when that was last raised.
+        native_when_notified: the value of `native_requests` when the cancellation of the scope was
+            last raised. If it has grown since, the scope must not catch the exception.
         deferred: a native cancellation that is still to be raised; see `defer`.
     """
 
     __slots__ = (
-        "_handle",
-        "_native_when_deferred",
+        "_deferred_threshold",
+        "_delivery",
         "deferred",
         "native_when_notified",
         "notified",
@@ -84,15 +95,16 @@ class TaskState:
         self.requests = 0
         self.native_when_notified = 0
         self.deferred: CancelledError | None = None
-        self._native_when_deferred = 0
-        self._handle: asyncio.Handle | None = None
-        # Not in a weak dictionary, whose lookup would slow down every wait.
+        # `deferred` is valid while at least this many native requests are not withdrawn.
+        self._deferred_threshold = 0
+        self._delivery: asyncio.Handle | None = None  # the scheduled call of `_deliver`
+        # The state is stored on the task, because a weak dictionary would slow down every wait.
         task._kactors_state = self  # type: ignore[attr-defined]  # tasks take new attributes
 
     def end(self, _task: object = None) -> None:
-        """Release the task after it has ended."""
+        """Release the task after it has ended; usable as its done callback."""
         del self.task._kactors_state  # type: ignore[attr-defined]  # as above
-        self._call_off()
+        self._cancel_delivery()
 
     def native_requests(self) -> int:
         """Return the number of native cancellation requests that were not withdrawn."""
@@ -113,26 +125,29 @@ class TaskState:
         return CancelledError(MESSAGE)
 
     def follow_scope(self) -> None:
-        """Start or stop the delivery of a cancellation, after the task's scope has changed."""
+        """Start or stop the delivery of a cancellation, after the task's scope has changed.
+
+        That is, the task has entered or left a scope, or its scope was cancelled or shielded.
+        """
         if not self.scope.cancelled:
             self.forget_notification()
         elif self.wait is not None:
             self.wait.give_up()
-        elif self._handle is None and not self.task.done():
-            # Never at once: a task that runs now, or has not started, would get the exception at an
-            # unknown later place, possibly outside of the scope.
+        elif self._delivery is None and not self.task.done():
+            # `Task.cancel` is never called from here. A task that runs now, or has not started,
+            # would get the exception at an unknown later place, possibly outside of the scope.
             loop = self.task.get_loop()
-            self._handle = (
-                # In an empty context, or the timer would end with the actor that has cancelled.
-                loop.call_later(REPEAT_SECONDS, self._deliver, context=Context())
-                if self.notified
-                else loop.call_soon(self._deliver)
-            )
+            if self.notified:
+                # The context is empty, because a timer that is created in the context of an actor
+                # ends with that actor, and the caller may be another actor than the task's.
+                self._delivery = loop.call_later(REPEAT_SECONDS, self._deliver, context=Context())
+            else:
+                self._delivery = loop.call_soon(self._deliver)
 
     def forget_notification(self) -> None:
-        """Treat the next cancellation as news, to be delivered without delay."""
+        """Treat the next cancellation as a first one, which is delivered without delay."""
         self.notified = False
-        self._call_off()
+        self._cancel_delivery()
 
     def withdraw_requests(self, keep: int) -> None:
         """Withdraw the cancellation requests of scopes, except for the first ``keep``."""
@@ -142,25 +157,29 @@ class TaskState:
 
     def _deliver(self) -> None:
         """Cancel the task if it awaits an asyncio library within a cancelled scope."""
-        self._handle = None
-        task: Any = self.task  # nothing public tells whether a request is still to be raised
+        self._delivery = None
+        # Only private attributes tell whether an earlier request has yet to be raised in the task.
+        task: Any = self.task
         is_pending = task._must_cancel or (task._fut_waiter and task._fut_waiter.cancelled())
         if self.scope.cancelled and self.wait is None and task.cancel(MESSAGE):
             self.requests += 1
             self._note_notified()
-            if is_pending:  # the exception stands for native requests too, so none is past
+            if is_pending:
+                # asyncio raises one exception for both requests. The native ones must count as new,
+                # or the scope would catch that exception, and they would be lost.
                 self.native_when_notified = 0
 
     def _note_notified(self) -> None:
+        """Record that the scope's cancellation is being raised, and schedule its repetition."""
         self.notified = True
         self.native_when_notified = self.native_requests()
-        self._call_off()
+        self._cancel_delivery()
         self.follow_scope()
 
-    def _call_off(self) -> None:
-        if self._handle is not None:
-            self._handle.cancel()
-            self._handle = None
+    def _cancel_delivery(self) -> None:
+        if self._delivery is not None:
+            self._delivery.cancel()
+            self._delivery = None
 
     # -- native cancellation ------------------------------------------------------------
 
@@ -168,40 +187,52 @@ class TaskState:
         """Raise a native cancellation at the task's next wait instead of the present one.
 
         The present wait has succeeded already. It may have acquired a lock or taken an item from a
-        channel, which would be lost if it raised. ``earlier`` is `Task.cancelling` before the wait:
-        the error may stand for several requests, and is due until all of them are withdrawn.
+        channel, which would be lost if it raised.
+
+        Args:
+            error: the cancellation. It may stand for several requests that came during the wait,
+                and is dropped only if all of them are withdrawn before the next wait.
+            earlier: the value of `Task.cancelling` before the wait.
         """
+        # In an `uninterruptible` scope, several cancellations may be deferred. The first is kept.
         if self.scope.defers_native and self.has_deferred():
             return  # the earlier request must outlast the withdrawal of this one
         self.deferred = error
-        self._native_when_deferred = min(earlier + 1, self.task.cancelling()) - self.requests
+        # The count of requests that includes the first one of this wait, without those of scopes.
+        self._deferred_threshold = min(earlier + 1, self.task.cancelling()) - self.requests
         self.task.get_loop().call_soon(self._repeat_deferred)
 
     def has_deferred(self) -> bool:
-        """Return whether a cancellation is deferred, and its `asyncio.timeout` block not left."""
-        return self.deferred is not None and self.native_requests() >= self._native_when_deferred
+        """Return whether a cancellation is deferred, and its request has not been withdrawn.
+
+        `asyncio.timeout`, for example, withdraws its request when its block is left.
+        """
+        return self.deferred is not None and self.native_requests() >= self._deferred_threshold
 
     def _take_deferred(self) -> CancelledError | None:
-        if self.scope.defers_native:
+        """Remove and return the deferred cancellation, if it is to be raised now."""
+        if self.scope.defers_native:  # It stays deferred until the `uninterruptible` scope ends.
             return None
         error = self.deferred if self.has_deferred() else None
         self.deferred = None
         return error
 
     def _repeat_deferred(self) -> None:
+        """Cancel the task again if its next wait is not one of the runtime, which calls `check`."""
         error = self._take_deferred()
         if error is not None and not self.task.done():
             self.task.uncancel()  # it is the same request, which must be counted once
-            self.task.cancel(*error.args[:1])
+            self.task.cancel(error.args[0] if error.args else None)  # with the same message
 
     async def wait_uninterruptibly(self, future: asyncio.Future[Any]) -> None:
         """Wait until ``future`` is done; defer a native cancellation that came meanwhile."""
-        native, earlier = None, self.task.cancelling()
+        native = None
+        earlier = self.task.cancelling()
         self.wait = UNINTERRUPTIBLE
         try:
             while not future.done():
                 try:
-                    await asyncio.wait((future,))
+                    await asyncio.wait((future,))  # Unlike `await future`, this never cancels it.
                 except CancelledError as error:
                     native = error
         finally:
@@ -212,7 +243,10 @@ class TaskState:
 
 
 def absorb_cancellation(error: BaseException) -> None:
-    """Treat a native cancellation as a nursery treats that of a child, and let the task go on.
+    """Withdraw a native cancellation that the running task has caught, so that it can continue.
+
+    The cancellation then ends only the work that it has interrupted, just as the cancellation of a
+    child task ends only that child, and not its task group.
 
     Raises:
         StrayCancellationError: nobody has asked for the cancellation.

@@ -1,18 +1,32 @@
-"""The simulation kernel: an event queue in virtual time, and the scheduler of tasks.
+"""The simulation kernel: the event loop that runs all tasks of all hosts in virtual time.
 
 Theory of operation
 ===================
 
-Time is an integer number of nanoseconds. An event is ``[true_ns, tie, sequence, callback,
-argument]``; the loop takes the earliest, moves time there and calls it. A callback either
-delivers something or steps a task: runs its coroutine until it yields. A primitive of the
-interface arranges for the wake-up first and yields then, so the kernel never interprets what was
-yielded. Tasks woken at this instant are collected in ``ready`` and run as one batch, in an
-order that follows from the seed (see `TIE_MASK`). Ties between events of the heap are decided
-the same way; events that one task schedules for one instant keep their order.
+The kernel takes the place of asyncio's or trio's loop, and implements the `Runtime` interface, with
+trio's names: *nurseries* own tasks, and *cancel scopes* cancel blocks of code. It never waits for
+real time. Every choice follows from the *seed*, so a run can be work_at_instant exactly.
 
-With ideal timing, all ready tasks run before the next event. Otherwise the seed may let events in
-between two batches; see `kactors.runtime.sim.timing`.
+**Time** is an integer number of nanoseconds. *True time* is the kernel's own. Each simulated host
+also has a *local* clock, which a fault can make run faster or slower. Once that has happened
+(``skewed``), durations are converted between the two.
+
+**Events** are lists ``[true_ns, tie, sequence, callback, argument]``. The loop takes the earliest,
+moves the time there, and calls ``callback(argument)``. ``tie`` is the time XOR a random key of the
+task that has scheduled the event. So the order of simultaneous events depends on the seed, but
+those of one task keep their order, by ``sequence``. The base class `EventQueue` stores the events:
+those before ``horizon_ns`` in a heap, and later ones in coarse time slots. A cancelled ("called
+off") event stays there, with None as its callback.
+
+**Tasks** are coroutines. A *step* runs one until it yields. A function that waits first arranges
+for the wake-up and then yields, so the kernel never interprets what was yielded. The task is then
+*parked* on a timer or on a *waiter* (a one-shot future). Tasks that are woken at the present
+instant are collected in ``ready``, and run as one *batch*, in an order that follows from the seed.
+
+With the *timing* ``ideal``, all ready tasks run before the next event. With the others, the seed
+may let events in between two batches, as on a busy machine; see `kactors.runtime.sim.timing`.
+
+This is the innermost loop of every simulation, so several methods repeat code to save a call.
 """
 
 from __future__ import annotations
@@ -56,12 +70,13 @@ class Kernel(EventQueue):
 
     Args:
         seed: determines the order of simultaneous events, and all random streams.
-        timing: see `Timing.name`.
+        timing: the kinds of races that the seed may explore; see `Timing.name`.
         steps_at_one_instant_max: the maximum number of task steps before virtual time must advance.
         step_seconds_max: the maximum CPU time of one task step.
 
     Attributes:
-        batch: see `kactors.runtime.batch`.
+        batch: postpones work that several events have in common (`kactors.runtime.batch`). It is
+            unrelated to the batches of ready tasks.
         unhandled: the errors that programs have not handled.
         steps: the number of executed steps of ready tasks, without those started by timers.
         ready: the tasks to run next, at the current time.
@@ -69,10 +84,11 @@ class Kernel(EventQueue):
         on_return: called at the end of each `run`.
         cancel_scope: creates a cancel scope, see `kactors.runtime.cancel_scope`.
         waiter: creates a waiter, see `kactors.runtime.waiter`.
-        strict_hosts: whether the clocks of Python programs advance with each reading, and their
-            loopback takes no time. It needs a timing with stalls. Harnesses whose stored replays
-            rely on the contrary pass False.
-        read_ns: the true time that the latest of these readings has shown.
+        strict_hosts: whether Python programs on the hosts see two more details of real machines:
+            their clock advances with each reading, and their loopback connections have no latency.
+            It is always off with the timings ``ideal`` and ``varied``. Test runners pass False if
+            their stored replays were recorded without it.
+        read_ns: the latest true time that such a reading has returned; it may be after ``now_ns``.
     """
 
     def __init__(
@@ -93,12 +109,15 @@ class Kernel(EventQueue):
         self.steps = 0
         self.ready: list[Task] = []
         self.awaited: Task | None = None
-        self._last_in_batch: Task | None = None
-        self._until_ns = NEVER
-        self._may_skip = False  # no condition has to be checked between events
-        self._skipped = 0  # the number of the event that the running step has last skipped
+        self._last_in_batch: Task | None = None  # the last task of the running batch, if any
+        self._until_ns = NEVER  # the end of the present `run`
+        self._may_skip = False  # whether `skip_wait` is allowed: `run` has no `stop` to check
+        # The sequence number of the timer that `skip_wait` has left out, until `_loop` has noticed.
+        self._skipped_sequence = 0
         self.on_return: Callable[[], None] | None = None
         self._keeps_order = False  # whether the next batch runs first in, first out
+        # The number of batches that were sorted at the instant `_round_at_ns`. It varies the order
+        # from one batch to the next.
         self._round = 0
         self._round_at_ns = 0
         self._step = self.step  # bound once: every timer refers to it
@@ -126,15 +145,19 @@ class Kernel(EventQueue):
     ) -> Task:
         """Create a task for ``coroutine``, which first runs at the current time.
 
+        Args:
+            scope: the cancel scope in which the task begins.
+            owner: is told when the task ends; usually its nursery.
+
         Raises:
             TypeError: ``coroutine`` is not a coroutine.
         """
         try:
             task = Task(coroutine, name, host, scope, owner, host.next_tie_key(name))
-        except AttributeError:
-            wrong = f"{name} returned {coroutine!r}: a task has to be an async function"
-            raise TypeError(wrong) from None
-        host.tasks[task] = None
+        except AttributeError:  # It has no method `send`.
+            message = f"{name} returned {coroutine!r}: a task has to be an async function"
+            raise TypeError(message) from None
+        host.tasks[task] = None  # Dictionaries serve as sets with a reproducible order.
         if scope.members is not None:
             scope.members[task] = None
         self.ready.append(task)
@@ -162,8 +185,8 @@ class Kernel(EventQueue):
             task.send(None)
         except StopIteration as stop:
             self._finish_task(task, stop.value, None)
-        # Not passed to the owner: a nursery would group an interrupt and wait for its other tasks
-        # first.
+        # Exceptions such as `KeyboardInterrupt` end the whole run. They are not passed to the
+        # owner, because a nursery would wrap them in a group, and wait for its other tasks first.
         except RUN_ENDS as exc:
             task.failure = exc
             if task is self.awaited:
@@ -176,14 +199,16 @@ class Kernel(EventQueue):
             self.task = None
 
     def after_local(self, task: Task, local_ns: int) -> Entry:
-        """Run ``task`` after ``local_ns`` of its host's monotonic time."""
+        """Schedule the timeout of a wait: wake ``task`` after ``local_ns`` of its host's clock."""
         now = self.now_ns
         true_ns = now + local_ns
-        if self.skewed and local_ns:  # a slow clock may have shown its present time before now
+        # Zero is not converted: a slow clock shows the same value for several nanoseconds, so the
+        # result could lie in the past.
+        if self.skewed and local_ns:
             clock = task.host.clock
             true_ns = clock.true_ns_of(clock.local_ns(now) + local_ns)
         self.sequence = sequence = self.sequence + 1
-        entry = [true_ns, true_ns ^ task.tie_key, sequence, self._late, task]
+        entry = [true_ns, true_ns ^ task.tie_key, sequence, self._step_after_timeout, task]
         if true_ns < self.horizon_ns:
             heappush(self._heap, entry)
         else:
@@ -193,15 +218,16 @@ class Kernel(EventQueue):
     def skip_wait(self, seconds: float) -> bool:
         """Advance the time for the running task if nothing else would happen; return whether so.
 
-        The run goes on exactly as if the task had waited in vain for a waiter, but it need not
-        yield, which is expensive for the thread of a program.
+        The run goes on exactly as if the task had waited until a timeout. But the task need not
+        yield, which is expensive if it runs the thread of a simulated program.
         """
         task, last = self.task, self._last_in_batch
+        # No other task may be ready, neither for the next batch nor in the rest of this one.
         if self.ready or task is None or not (last is None or last is task):
             return False
         if not (self._may_skip and 0.0 < seconds < NEVER_SECONDS):
             return False
-        true_ns = self.now_ns + (floor(seconds * 1e9 + 0.5) or 1)
+        true_ns = self.now_ns + (floor(seconds * 1e9 + 0.5) or 1)  # rounded as in `sleep`
         if self.skewed:
             clock = task.host.clock
             true_ns = clock.true_ns_of(clock.local_ns(self.now_ns) + true_ns - self.now_ns)
@@ -210,10 +236,11 @@ class Kernel(EventQueue):
         if not (self.now_ns < true_ns <= self._until_ns and self._is_next(true_ns)):
             return False
         self.now_ns = true_ns
-        self._skipped = self.sequence = self.sequence + 1
+        # The timer would have used a sequence number, and later events must get the same ones.
+        self._skipped_sequence = self.sequence = self.sequence + 1
         return True
 
-    def _late(self, task: Task) -> None:
+    def _step_after_timeout(self, task: Task) -> None:
         """Run a task whose wait has timed out."""
         task.entry = None
         task.unpark()
@@ -237,18 +264,21 @@ class Kernel(EventQueue):
             Whether ``stop()`` or ``until_ns`` has ended the run, and not a lack of events.
 
         Raises:
-            BaseException: the exception of a root task.
+            BaseException: the exception of a task that belongs to no nursery.
             LivelockError: virtual time did not advance for too many steps.
             NeverAwaitsError: one step of a task took too long.
         """
         assert self.task is None, "a simulation cannot be run from within itself"
-        self._until_ns, self._may_skip, self._skipped = until_ns, stop is None, 0
-        self._check_pages()
+        self._until_ns = until_ns
+        self._may_skip = stop is None
+        self._skipped_sequence = 0
+        self._check_pages()  # for speed only: moves new memory to huge pages
         before = current.use(self)
         hooks = sys.get_asyncgen_hooks()
         # Inside trio or asyncio, their hooks would finalize our generators on their own loop.
         sys.set_asyncgen_hooks(firstiter=None, finalizer=partial(close_generator, self))
         try:
+            # Garbage is collected less often, for speed. The watchdog ends an endless step.
             with rare_collections(), watchdog(self, self._step_seconds_max):
                 return self._loop(until_ns, stop)
         except _Halt:
@@ -256,7 +286,7 @@ class Kernel(EventQueue):
         finally:
             sys.set_asyncgen_hooks(*hooks)
             current.use(before)
-            leave_core()
+            leave_core()  # The process may have been pinned to one CPU for this run.
             if self.on_return is not None:
                 self.on_return()
 
@@ -266,8 +296,9 @@ class Kernel(EventQueue):
 
     def close(self) -> None:
         """Discard all events, and close the coroutines of killed tasks."""
-        self._merge()
-        events, self._heap[:] = tuple(self._heap), ()
+        self._merge()  # moves the events of all time slots to the heap
+        events = tuple(self._heap)
+        self._heap.clear()
         self.ready.clear()
         for _, _, _, callback, argument in events:
             if callback is clean_up:
@@ -279,31 +310,41 @@ class Kernel(EventQueue):
         """Run events until ``until_ns``, or until ``stop`` returns True."""
         heap = self._heap
         now_ns = self.now_ns
-        repeated = 0  # what was done since time moved
-        repeated_max = self._steps_at_one_instant_max
-        timing, known = self.timing, 0  # the last event scheduled before the latest turn began
+        work_at_instant = 0  # the steps and events since the time last moved; detects a livelock
+        work_max = self._steps_at_one_instant_max
+        timing = self.timing
+        # A turn is one batch or one event. Events with a higher sequence number than this are
+        # effects of the latest turn, and must not overtake the tasks that it has woken.
+        sequence_before_turn = 0
         while True:
-            if self._skipped:
-                now_ns, repeated, known, self._skipped = self.now_ns, 0, self._skipped, 0
+            if self._skipped_sequence:  # `skip_wait` has moved the time during the latest step.
+                now_ns = self.now_ns
+                work_at_instant = 0
+                sequence_before_turn = self._skipped_sequence
+                self._skipped_sequence = 0
             if stop is not None and stop():
                 return True
             # Ideally, ready tasks come before events, also of this instant: a chain of wake-ups is
             # complete before the next message is delivered.
             if not self.ready:
-                known = self.sequence
-            elif timing.intensity and self._next_falls_into_turn(known, repeated, until_ns):
-                self._keeps_order = True  # so that handlers begin in the order of their messages
+                sequence_before_turn = self.sequence
+            elif timing.intensity and self._next_falls_into_turn(
+                sequence_before_turn, work_at_instant, until_ns
+            ):
+                # The seed lets the next event come first. The batch after it is not reordered, so
+                # that handlers begin in the order of their messages.
+                self._keeps_order = True
             else:
-                known = self.sequence
-                repeated += self._run_batch()
-                if repeated > repeated_max:
-                    self._raise_livelock(repeated)
+                sequence_before_turn = self.sequence
+                work_at_instant += self._run_batch()
+                if work_at_instant > work_max:
+                    self._raise_livelock(work_at_instant)
                 continue
             if not heap and not self._refill():
                 return False
             entry = heappop(heap)
             at_ns, _, _, callback, argument = entry
-            if callback is None:
+            if callback is None:  # The event was cancelled.
                 self.called_off -= 1
                 continue
             if at_ns != now_ns:
@@ -314,13 +355,13 @@ class Kernel(EventQueue):
                     self.now_ns = until_ns
                     return True
                 self.now_ns = now_ns = at_ns
-                repeated = 0
+                work_at_instant = 0
                 if len(heap) > SPLIT_FROM and self.horizon_ns == NEVER:
-                    self._split()
+                    self._split()  # keeps the heap small, by moving later events to time slots
             else:
-                repeated += 1
-                if repeated > repeated_max:
-                    self._raise_livelock(repeated, argument)
+                work_at_instant += 1
+                if work_at_instant > work_max:
+                    self._raise_livelock(work_at_instant, argument)
             callback(argument)
 
     def _run_batch(self) -> int:
@@ -336,7 +377,8 @@ class Kernel(EventQueue):
                 self._round_at_ns, self._round = self.now_ns, 0
             self._round += 1
             # Sorted by keys, not shuffled with a random stream: one more task on another host must
-            # not change the order of these two, or shrinking would lose its failure (ADR 3).
+            # not change the order of any two others. Otherwise a failure would disappear when
+            # unrelated parts are removed from a test in order to minimize it (ADR 3).
             salt = (self.now_ns + self._round) * TIE_FACTOR & TIE_MASK
             batch.sort(key=lambda task: salt ^ task.tie_key)
         step = self.step
@@ -374,33 +416,38 @@ class Kernel(EventQueue):
         """Return a counter that increases with every task step and every scheduled event."""
         return self.steps + self.sequence
 
-    def _raise_livelock(self, repeated: int, due: object = None) -> None:
+    def _raise_livelock(self, work_at_instant: int, due: object = None) -> None:
+        """Raise `LivelockError`, naming a task that is still busy; ``due`` may be one."""
         due_now = (entry[ARGUMENT] for entry in self._heap if entry[TRUE_NS] == self.now_ns)
         tasks = [task for task in (*self.ready, due, *due_now) if isinstance(task, Task)]
+        # Tasks that are in the user's own code come first, because they are the likely cause.
         tasks.sort(key=lambda task: not any(map(is_users, awaiting(task.coroutine))))
         name = f"{tasks[0]!r} at {tasks[0].where()}" if tasks else "a task"
-        raise LivelockError(self.now_ns, repeated, name, tasks[0].host.name if tasks else "")
+        raise LivelockError(self.now_ns, work_at_instant, name, tasks[0].host.name if tasks else "")
 
     # -- the interface ------------------------------------------------------------------
 
     @types.coroutine
     def sleep(self, seconds: float) -> Generator[None, None, None]:
         """Wait for ``seconds`` of the host's monotonic time."""
-        task = self.task or self.running()
+        task = self.task or self.running()  # The call is only made in order to raise its error.
         if task.scope.cancelled:
             raise Cancelled
-        # `not >` also catches NaN.
+        # The rare cases: forever, negative, NaN (for which `not >` is true) and zero.
         if seconds >= NEVER_SECONDS or not seconds > 0.0:
             if seconds >= NEVER_SECONDS:
-                yield from SimWaiter(self).wait()
+                yield from SimWaiter(self).wait()  # Nothing wakes it, so it ends only by raising.
             if seconds != 0.0:
                 raise ValueError(f"a sleep takes a number of seconds from 0 on, not {seconds!r}")
-            if self.timing.intensity:  # real loops take one turn; a timer may wait for many
+            # With races, `sleep(0)` must take exactly one turn, as in a real loop. As a timer it
+            # could be delayed for many turns.
+            if self.timing.intensity:
                 self._keeps_order = True  # the tasks that are ready run first, as in asyncio
                 yield from self.checkpoint()
                 return
-        # `floor`, because int() would take three times as long. And time always moves: a loop that
-        # sleeps for what is left until a float, and is left with less than a nanosecond, must end.
+        # This rounds with `floor`, because `int` would take three times as long. Any positive sleep
+        # takes at least a nanosecond, or a loop that sleeps for the time left until a deadline
+        # could repeat forever.
         true_ns = self.now_ns + (floor(seconds * 1e9 + 0.5) or (1 if seconds else 0))
         if self.skewed and seconds:
             clock = task.host.clock
@@ -427,7 +474,7 @@ class Kernel(EventQueue):
         task = self.running()
         if task.scope.cancelled:
             raise Cancelled
-        if not deadline < NEVER_SECONDS:
+        if not deadline < NEVER_SECONDS:  # forever, or NaN
             if deadline >= NEVER_SECONDS:
                 yield from SimWaiter(self).wait()
             raise ValueError(f"a deadline is a number of seconds, not {deadline!r}")
