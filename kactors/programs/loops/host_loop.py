@@ -93,13 +93,13 @@ class _HostLoop(ProgramLoop):
         return (host.kernel.quiet_until_ns() - host.kernel.now_ns - added_ns) / NANOSECONDS
 
     def _call_soon(self, callback: Any, args: Any, context: Any) -> Any:
-        if current.thread is not self._strand:
+        if current.thread is not self._waiting_thread:
             self._write_to_self()
         return super()._call_soon(callback, args, context)
 
     def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> Any:  # type: ignore[override]  # any arguments
         """Call a function at a time of the host's monotonic clock."""
-        if current.thread is not self._strand:
+        if current.thread is not self._waiting_thread:
             self._write_to_self()
         return super().call_at(when, callback, *args, context=context)
 

@@ -1,4 +1,27 @@
-"""asyncio's event loop on a simulated host, with virtual time and the simulated network."""
+"""The asyncio event loop of a Python program that runs on a simulated host.
+
+Theory of operation
+===================
+
+kactors runs unmodified programs in virtual time. Their `asyncio.run` gets a `ProgramLoop` from
+`ProgramPolicy`. This is asyncio's own selector loop, with its sockets replaced by the base class
+`NetworkLoop`. It runs in a simulated thread (`ProgramThread`), which can block in virtual time;
+``current.thread`` is the one that is running, or None in the test's own code. The class changes
+four things:
+
+* **Time.** One *turn* is one iteration of the loop. asyncio begins each with a call of its
+  selector, which leads to `ProgramLoop.select`. That waits in virtual time, and `LateTurns` lets
+  the seed delay some turns, as on a busy machine.
+* **Order.** Tasks and futures are normally hashed by their addresses, so the order of a set of them
+  differs between runs. Here their hashes are serial numbers, from `ProgramLoop.next_hash`.
+* **Errors.** An exception that the program never retrieves from a task is reported to the test,
+  through ``process.errors``. asyncio sets ``_log_traceback`` on a task with such an exception, and
+  ``process.errors.watch`` then attaches a record of it to the task, as ``_unread``.
+* **Kills.** A killed process is *dead*, but its coroutines still exist in this interpreter. They
+  are closed in a fixed order, and errors of their cleanup are ignored.
+
+Methods with a leading underscore and without a caller here override private methods of asyncio.
+"""
 
 from __future__ import annotations
 
@@ -30,21 +53,30 @@ if TYPE_CHECKING:
 _Task: Final[Any] = asyncio.Task
 _run_handle: Final = asyncio.Handle._run
 _NO_DESCRIPTOR: Final = 2**30
-_TURNS: Final = 10
+"""A number that no real file descriptor has."""
+_TURNS_PER_WAIT: Final = 10
+"""A loop that always has work lets virtual time pass after this many turns."""
+_TURNS_PER_WAIT_AFTER_SENDING: Final = 100
+"""The same if the latest turn may have sent a message, which could overtake the ready callbacks
+while time passes."""
 _TURN_SECONDS: Final = 0.000_001
-"""The time that a turn of the loop takes: a program that turns until a time comes gets there."""
+"""The virtual time of one turn. Without it, a program that polls for a deadline would not end."""
 _BUSY_TURNS: Final = 100
-"""On a strict host, turns take that much longer after each so many without a wait."""
+"""With ``Kernel.strict_hosts``, a turn gets `_TURN_SECONDS` longer per this many busy ones."""
 _BUSY_TURN_SECONDS_MAX: Final = 0.000_2
-"""A slow real turn; at a microsecond each, to turn for a second would take real minutes."""
+"""The limit of that growth. At a microsecond a turn, polling for a second takes real minutes."""
 
 
 class Handle(asyncio.Handle):
-    """A callback that notices if it is the step in which a task fails, however that was made."""
+    """A scheduled callback that notices if it is the step in which a task fails.
+
+    This also finds the failures of tasks that were not created by `ProgramLoop.create_task`.
+    """
 
     __slots__ = ()
 
     def _run(self: Any) -> None:
+        # The step of a task is a method that is bound to the task.
         task: Any = getattr(self._callback, "__self__", None)
         _run_handle(self)
         if isinstance(task, _Task) and task._log_traceback:
@@ -58,7 +90,7 @@ class ProgramLoop(NetworkLoop):
     """
 
     def __init__(self, process: Process | None = None) -> None:
-        if process is None:  # as in `uvloop.Loop()`
+        if process is None:  # The program calls `uvloop.Loop()`, which this class replaces.
             if current.thread is None:
                 raise ProgramError(
                     "this loop is for programs on simulated hosts: see `run_program`"
@@ -66,10 +98,12 @@ class ProgramLoop(NetworkLoop):
             process = current.thread.process
         super().__init__(process)
         self._clock_resolution = 1e-9
-        self._turns = self._busy_turns = 0
+        self._turns = 0  # turns since `select` last waited
+        self._busy_turns = 0  # earlier turns since the loop last had nothing to do
         self._late_turns = LateTurns(self, process.host.kernel)
-        self._strand: ProgramThread | None = None  # the thread that has last waited in `select`
+        self._waiting_thread: ProgramThread | None = None  # the last one to wait in `select`
         self._signal_handlers: dict[int, asyncio.Handle] = {}
+        # asyncio passes this socket to `signal.set_wakeup_fd`. Here a signal calls `_on_signal`.
         self._csock = LoopDescriptor(_NO_DESCRIPTOR)
         self._csock.write = self._on_signal
         process.loops.append(self)
@@ -83,46 +117,58 @@ class ProgramLoop(NetworkLoop):
         return read_ns(self.process.host) / NANOSECONDS
 
     def select(self, timeout: float | None) -> list[Any]:
-        """Wait for a timer or an external event."""
+        """Begin a turn: wait for a timer or an external event, unless callbacks are ready.
+
+        Args:
+            timeout: the seconds until the next timer; None without timers; 0 if there is work.
+
+        Returns:
+            No events, because simulated sockets schedule their callbacks themselves.
+        """
         thread = current.thread
         assert thread is not None, f"{self!r} can only run in the program that has made it"
         if self.process.dead:
-            thread.unwind()
+            thread.unwind()  # raises, and so ends the thread
         if timeout != 0:
             self._turns = self._busy_turns = 0
-            self._strand = thread
-            thread.wait(timeout and timeout + self._late_turns.slack())
+            self._waiting_thread = thread
+            if timeout is not None:
+                timeout += self._late_turns.slack()  # so that close timers fire in the same turn
+            thread.wait(timeout)
         else:
             self._turns += 1
             thread.clear_wake()
-            # While time passes, a message of the latest turn could overtake what is ready.
-            if self._turns >= (_TURNS * _TURNS if self._late_turns.has_effects() else _TURNS):
+            may_have_sent = self._late_turns.has_effects()
+            if self._turns >= (_TURNS_PER_WAIT_AFTER_SENDING if may_have_sent else _TURNS_PER_WAIT):
                 self._busy_turns += self._turns
                 self._turns = 0
-                thread.wait(_TURNS * self._turn_seconds())
+                thread.wait(_TURNS_PER_WAIT * self._turn_seconds())
             elif self._late_turns.has_company():
-                thread.sleep(0.0)
+                thread.sleep(0.0)  # Other events are due now, and a real loop would poll for them.
             elif self.process.observer is not None:
-                thread.show()
-        if (delay := self._late_turns.next_delay()) and delay < self._longest_delay():
+                thread.show()  # A test harness checks the program's state between turns.
+        delay = self._late_turns.next_delay()
+        if delay and delay < self._longest_delay():
             thread.sleep(delay)
         return []
 
     def _turn_seconds(self) -> float:
+        """Return the virtual time that is charged for one turn of a busy loop."""
         if not self.process.host.kernel.strict_hosts:
             return _TURN_SECONDS
         return min(_TURN_SECONDS * (1 + self._busy_turns // _BUSY_TURNS), _BUSY_TURN_SECONDS_MAX)
 
     def _longest_delay(self) -> float:
-        """Return the seconds that the coming turn may be late."""
+        """Return the seconds that the coming turn may be late; a subclass limits them."""
         return math.inf
 
     def _close_self_pipe(self) -> None:
         """Do nothing, because other threads wake this one directly."""
 
     def _write_to_self(self) -> None:
-        if self._strand is not None:
-            self._strand.wake()
+        """Wake the loop, for `call_soon_threadsafe`."""
+        if self._waiting_thread is not None:
+            self._waiting_thread.wake()
 
     def _check_closed(self) -> None:
         """Accept work after a kill, because code may retry at once after an error."""
@@ -130,7 +176,11 @@ class ProgramLoop(NetworkLoop):
             raise RuntimeError("Event loop is closed")
 
     def close_tasks(self, run: Callable[[Callable[[], None]], None]) -> None:
-        """Close the remaining coroutines of a killed program, in the order of their creation."""
+        """Close the remaining coroutines of a killed program, in the order of their creation.
+
+        Args:
+            run: calls a function in a thread of the program, so that it stays in the simulation.
+        """
         for task in sorted(asyncio.all_tasks(self), key=hash):
             run(partial(_close_coroutine, task))
         self._ready.clear()  # type: ignore[attr-defined]  # private
@@ -147,15 +197,19 @@ class ProgramLoop(NetworkLoop):
     def create_task(self, coro: Any, **options: Any) -> Any:
         """Create a task whose hash, and so its order in sets, is reproducible."""
         if (factory := self.get_task_factory()) is not None:
+            # asyncio's eager factory is imitated below. The program's own factories are used.
             if factory is not getattr(asyncio, "eager_task_factory", None):
                 return self._started(super().create_task(coro, **options))
             options.setdefault("eager_start", True)
         self._check_closed()
         if options.get("name") is None:  # asyncio's own counter goes on from run to run
-            (names := self.process.interpreter.names)["task"] += 1
-            options["name"] = f"Task-{names['task']}"
+            counters = self.process.interpreter.names
+            counters["task"] += 1
+            options["name"] = f"Task-{counters['task']}"
         task = ProgramTask(coro, loop=self, **options)
-        hash(task)  # numbers it now, which asyncio itself does only before Python 3.14
+        # The first call of `hash` assigns the serial number. Before Python 3.14, asyncio makes that
+        # call when it registers the task.
+        hash(task)
         return self._started(task)
 
     # -- errors --------------------------------------------------------------------------
@@ -167,6 +221,7 @@ class ProgramLoop(NetworkLoop):
         return task
 
     def _call_soon(self, callback: Any, args: Any, context: Any) -> Any:
+        """Do the same as asyncio, but with the class `Handle` of this module."""
         handle: Any = Handle(callback, args, self, context)
         if handle._source_traceback:
             del handle._source_traceback[-1]
@@ -177,14 +232,20 @@ class ProgramLoop(NetworkLoop):
         """Report an error, and pass it to the handler."""
         if self.process.dead:
             return  # such as for a failed task that has outlived its process
-        self.process.errors.add_from_loop(context, hooked=self.get_exception_handler() is not None)
-        if not getattr(getattr(context.get("future"), "_unread", None), "is_dropped", False):
+        has_own_handler = self.get_exception_handler() is not None
+        self.process.errors.add_from_loop(context, hooked=has_own_handler)
+        # A "dropped" error is one that plain asyncio would never have logged, so the program's
+        # handler must not see it; see `ProgramTask.cancel`.
+        unread = getattr(context.get("future"), "_unread", None)
+        if not getattr(unread, "is_dropped", False):
             super().call_exception_handler(context)
 
     def default_exception_handler(self, context: dict[str, Any]) -> None:
         """Log an error, and report it if the program's handler has raised it or passed it on."""
         errors, error = self.process.errors, context.get("exception")
         if self.get_exception_handler() is not None and isinstance(error, BaseException):
+            # asyncio adds the key "context" if the handler itself has raised the error. Otherwise
+            # `call_exception_handler` has reported it, if it counts despite a handler ("hooked").
             is_reported = "context" not in context and errors.counts(error, hooked=True)
             if not is_reported:
                 errors.add_from_loop(context, hooked=False)
@@ -224,12 +285,13 @@ class ProgramPolicy(DefaultEventLoopPolicy):
         return ProgramLoop(thread.process)
 
 
-_outside: Final = count(1)
+_hashes_outside_of_programs: Final = count(1)
 
 
 def _next_hash() -> int:
+    """Return the next serial number of the running process, or of the code outside of programs."""
     thread = current.thread
-    return next(_outside) if thread is None else thread.process.next_hash()
+    return next(_hashes_outside_of_programs) if thread is None else thread.process.next_hash()
 
 
 class ProgramTask(asyncio.Task[Any]):
@@ -238,10 +300,13 @@ class ProgramTask(asyncio.Task[Any]):
     def cancel(self, msg: Any = None) -> bool:
         """Cancel the task; if it has failed, keep its error, which asyncio would mark as read."""
         unread = getattr(self, "_unread", None)
+        # Network errors are expected under faults, so a program may discard them in this way.
         if unread is None or not self._log_traceback or isinstance(unread.error, NETWORK_ERRORS):
             return super().cancel(msg)
         unread.is_dropped = True
-        unread.report(hooked=True)  # an assertion, before `gather(return_exceptions=True)` reads it
+        # A failed assertion is reported even so. That must happen now, because the usual next step,
+        # `gather(return_exceptions=True)`, marks the error as read.
+        unread.report(hooked=True)
         return False
 
 
@@ -261,9 +326,10 @@ def _close_coroutine(task: Any) -> None:
         try:
             coroutine.close()
         except RuntimeError:
-            continue  # it has awaited something
+            continue  # Its cleanup has awaited something, so it is closed again from there.
         except BaseException:  # noqa: BLE001 - cleanup of a killed program
             return
         return
-    # It catches everything. Python finalizes an object only once, and later it would spin.
+    # The coroutine catches every attempt to close it. Python finalizes an object only once, so this
+    # is done now: if the garbage collector did it later, the coroutine could loop forever.
     ctypes.pythonapi.PyObject_CallFinalizer(ctypes.py_object(coroutine))

@@ -1,16 +1,30 @@
-"""A thread of a simulated program: blocking code that waits in virtual time.
+"""A thread of a simulated Python program: blocking code that waits in virtual time.
 
 Theory of operation
 ===================
 
-The code runs in a greenlet, which a task of the host controls. When it has to wait (in the selector
-of its loop, in `time.sleep`, for a lock), it switches to the task, which waits in virtual time and
-switches back. So asyncio's own loop, `asyncio.run` and blocking functions work unchanged, and
-whatever affects a task of the host affects them, too: a crash, a pause, a clock that drifts. For
-switches at other places, see `kactors.programs.processes.preemption`.
+kactors runs unmodified Python programs on simulated hosts, all in one real thread. The simulation's
+event loop (the *kernel*) can only run coroutines, called *tasks*. So each thread of a program has
+two sides, which are the two halves of `ProgramThread`:
 
-Global state of Python that belongs to a process or a thread is replaced at each switch. If
-nothing else in the world happens during a wait, the thread advances the time without a switch.
+* The *code's side* is a greenlet, a call stack of its own that can be suspended anywhere. It runs
+  the program. Patched functions such as `time.sleep` and `Lock.acquire`, and the selector of its
+  asyncio loop, call `ProgramThread.wait` or `ProgramThread.sleep`, which switch to the task.
+* The *task's side*, `ProgramThread.run`, then waits in virtual time, and switches back.
+
+So whatever affects a task of the host also affects the program: a crash, a pause, a clock that
+drifts. Global state of Python that belongs to a process or a thread is replaced at each switch. If
+nothing else in the simulation happens during a wait, the thread advances the time without a switch.
+
+Computing takes no virtual time, so a loop that polls the clock would never end.
+`ProgramThread.ask_time` counts the readings, and lets some time pass after many of them.
+
+A thread is killed by *unwinding* it: `GreenletExit` is raised where it waits. If its code keeps
+catching that, the thread is *abandoned*, and is never switched to again.
+
+Two other parts of a process appear here. Its *preemption* (`kactors.programs.processes.preemption`)
+also switches between threads where they do not wait, in order to find races. Its *observer* is an
+optional test harness that checks the program's state whenever a thread waits.
 """
 
 from __future__ import annotations
@@ -38,16 +52,23 @@ if TYPE_CHECKING:
 
 _NO_HOOKS: Any = (None, None)
 _NO_SIGNALS: Final[frozenset[int]] = frozenset()
-_ASKED_MAX: Final = 10_000
-_ASKS_OF_EMPTY_SLEEP: Final = 10
+_READINGS_MAX: Final = 10_000
+"""The number of clock readings at one instant after which a thread has to let time pass."""
+_READINGS_PER_EMPTY_SLEEP: Final = 10
+"""A ``sleep(0)`` counts as this many further readings."""
 _UNWINDINGS_MAX: Final = 1000
-_SLOWEST: Final = 256
-_ASK_SECONDS: Final = 0.000_000_1
-"""The time that it takes to ask for the time."""
-_LATE_SECONDS: Final = 0.000_001
-"""By so much an observed thread oversleeps, as every real one does. A test of ``time() > deadline``
-would otherwise fail after a wait for that deadline, and spin. An event loop has its own delay."""
-_TASK_IS_OF_THREAD: Final[bool] = sys.version_info >= (3, 14)
+"""A killed thread that has caught `GreenletExit` this many times is abandoned."""
+_SLOWDOWN_MAX: Final = 256
+"""The largest factor by which readings become slower while a thread keeps polling the clock."""
+_READING_SECONDS: Final = 0.000_000_1
+"""The virtual time that is charged for one reading of the clock."""
+_OVERSLEEP_SECONDS: Final = 0.000_001
+"""The time by which a thread of a process with an observer oversleeps, as every real one does.
+
+Otherwise ``time() > deadline`` would be false after a wait for that deadline, and the program would
+spin. An event loop adds a delay of its own.
+"""
+_CURRENT_TASK_IS_PER_THREAD: Final[bool] = sys.version_info >= (3, 14)
 
 Running = tuple["asyncio.AbstractEventLoop | None", "asyncio.Task[Any] | None"]
 """The running event loop, and its current task."""
@@ -61,10 +82,10 @@ def swap_running(loop: asyncio.AbstractEventLoop | None, task: asyncio.Task[Any]
     """
     loop_before, task_before = asyncio._get_running_loop(), None
     tasks: Any = asyncio.tasks
-    if _TASK_IS_OF_THREAD and loop_before is not None:
+    if _CURRENT_TASK_IS_PER_THREAD and loop_before is not None:
         task_before = tasks._swap_current_task(loop_before, None)
     asyncio._set_running_loop(loop)
-    if _TASK_IS_OF_THREAD and task is not None:
+    if _CURRENT_TASK_IS_PER_THREAD and task is not None:
         tasks._swap_current_task(loop, task)
     return loop_before, task_before
 
@@ -73,7 +94,9 @@ def _is_ctrl_c(error: BaseException | None) -> TypeGuard[KeyboardInterrupt]:
     """Return whether an exception stems from a real signal, and not from a program's ``raise``."""
     return isinstance(error, KeyboardInterrupt) and (
         is_from_below_python(error)
-        or raising_module(error).startswith(("kactors.", "trio."))  # their handlers
+        or raising_module(error).startswith(
+            ("kactors.", "trio.")
+        )  # raised by their signal handlers
         or _is_ctrl_c(error.__context__)
     )
 
@@ -91,39 +114,50 @@ class ProgramThread:
         handled: the number of signals with a handler that were delivered to it.
         wanted: the lock for which it waits.
         gives_up: whether that wait has a timeout.
-        nap: an object of its own for the present `sleep` or `wait_until` with a timeout, if any.
-        until: when that is over, by the host's monotonic time.
+        nap: a unique object for the present `sleep`, or `wait_until` with a timeout; else None. By
+            it, a harness can tell whether the thread is still in the same wait.
+        until: the end of that wait, in seconds of the host's monotonic time.
     """
 
     def __init__(self, process: Process, function: Callable[[], Any], python: Any = None) -> None:
         self.process = process
         self.python = python
         self.number = process.next_thread()
-        self._joining: list[ProgramThread] = []
+        self._joining: list[ProgramThread] = []  # the threads that wait for the end of this one
         self.error: BaseException | None = None
         self._function = function
         self._greenlet = greenlet(self._run_function)
-        self._innermost = self._greenlet  # or one of the program's own, while that one waits
-        self._waiter: Waiter[None] | None = None
-        self._woken = self._deaf = False
-        self._asked = self._busy_rounds = self._interruptions = self._unwindings = self.handled = 0
+        # The greenlet to resume. It differs if the program waits inside a greenlet of its own.
+        self._innermost = self._greenlet
+        self._waiter: Waiter[None] | None = None  # the one-shot future for which the task waits
+        self._woken = False  # whether `wake` was called, and no wait has consumed that yet
+        self._ignores_wake = False  # true in a `sleep`, which only `interrupt` ends early
+        self._clock_readings = 0  # since the time last moved
+        self._busy_rounds = 0  # the number of times in a row that `ask_time` had to sleep
+        self._interruptions = 0
+        self._unwindings = 0
+        self.handled = 0
         self.blocked = self.awaited = _NO_SIGNALS
-        self._ending = self._is_abandoned = False
+        self._code_has_ended = False  # set slightly before the greenlet is dead
+        self._is_abandoned = False
         self.until = 0.0
         self.nap: object = None
         self.wanted: ProgramLock | None = None
         self.gives_up = False
+        # The thread's own values of two global states, while it is switched out.
         self._running: Running = (None, None)
-        self._hooks = _NO_HOOKS
-        self._seconds: float | None = 0.0  # the limit of its latest wait
+        self._asyncgen_hooks = _NO_HOOKS
+        # The latest wait: its limit in seconds, its start, and by how much it may end early.
+        self._timeout: float | None = 0.0
         self._since_ns = 0
-        self._slack_ns = 0  # by so much that wait may end before its limit
-        self._is_ahead = False  # another task has run it up to that wait
+        self._slack_ns = 0
+        self._is_ahead = False  # whether `run_ahead` has already run the code up to that wait
 
     def _run_function(self) -> None:
+        """Run the thread's function; this is the body of the greenlet."""
         try:
             if self.process.preemption.has_threads:
-                self.process.preemption.consider()
+                self.process.preemption.consider()  # may plan a switch to another thread
             self._function()
             if not self.process.dead:
                 self.show()
@@ -132,7 +166,7 @@ class ProgramThread:
         except BaseException as error:  # noqa: BLE001 - whoever waits for the result decides
             self.error = error
         finally:
-            self._ending = True
+            self._code_has_ended = True
             self.process.preemption.stop()
             for thread in self._joining:
                 thread.wake()
@@ -150,31 +184,34 @@ class ProgramThread:
     @property
     def ended(self) -> bool:
         """True if the code has ended."""
-        return self._ending
+        return self._code_has_ended
 
     @property
     def is_woken(self) -> bool:
         """True if `wake` has ended its wait."""
-        return self._woken and not self._deaf and not self._ending
+        return self._woken and not self._ignores_wake and not self._code_has_ended
 
     @property
     def can_run(self) -> bool:
         """True if it has no reason to wait any longer."""
-        if self._ending or self._seconds is None:
+        if self._code_has_ended or self._timeout is None:
             return self.is_woken
         waited_ns = self.process.host.clock.monotonic_ns() - self._since_ns + self._slack_ns
-        is_due = not self._seconds or 0 < waited_ns > self._seconds * NANOSECONDS - 0.5
+        # Half a nanosecond allows for the rounding of the timeout.
+        is_due = not self._timeout or 0 < waited_ns > self._timeout * NANOSECONDS - 0.5
         return is_due or self.is_woken
 
     def is_running_in(self, process: Process) -> bool:
         """Return whether the caller is the code of this thread, and it belongs to a process."""
-        return self.process is process and self._greenlet is getcurrent() and not self._ending
+        return (
+            self.process is process and self._greenlet is getcurrent() and not self._code_has_ended
+        )
 
     def join(self, thread: ProgramThread, timeout: float) -> None:
         """Wait in another thread until this one ends; forever if ``timeout`` is negative."""
         self._joining.append(thread)
         try:
-            thread.wait_until(lambda: self._ending, timeout)
+            thread.wait_until(lambda: self._code_has_ended, timeout)
         finally:
             self._joining.remove(thread)
 
@@ -184,7 +221,9 @@ class ProgramThread:
         """Run the code until it returns; kill it if this coroutine is cancelled or closed."""
         process, preemption = self.process, self.process.preemption
         try:
-            while not self._has_ended():
+            while not self._is_finished():
+                # The thread must not run while its process is stopped (SIGSTOP), while another
+                # thread is in `hold_process`, or after the main thread has ended.
                 if (
                     process.signals.stopped
                     or process.holder not in (None, self)
@@ -194,13 +233,15 @@ class ProgramThread:
                     await self._waiter.wait()
                     continue
                 seconds = self._next_wait()
-                if Interrupter.pending is not None:  # a thread or a future may have kept it
+                # An exception that ends the whole run, such as that of the watchdog for endless
+                # loops, is raised in the program's code, which may have caught it.
+                if Interrupter.pending is not None:
                     raise Interrupter.pending
-                if self._has_ended() or process.dead:
+                if self._is_finished() or process.dead:
                     break
-                if self._deaf and not seconds:
+                if self._ignores_wake and not seconds:
                     await sleep(0.0)
-                elif self._deaf or not self._woken:
+                elif self._ignores_wake or not self._woken:
                     self._waiter = waiter()
                     if seconds is None:
                         await self._waiter.wait()
@@ -209,7 +250,7 @@ class ProgramThread:
                     self._waiter = None
         finally:
             self._waiter = None
-            if not self._has_ended():
+            if not self._is_finished():
                 process.kill()
         if self.error is not None and self.ends_the_run(self.error):
             raise self.error
@@ -221,10 +262,13 @@ class ProgramThread:
             if self.process.preemption.has_threads:
                 self.process.preemption.finish_round(self)
         self._is_ahead = False
-        return self._seconds
+        return self._timeout
 
     def run_ahead(self) -> None:
-        """Run the code from any task until it waits, and leave that wait to its own task."""
+        """Run the code from any task until it waits, and leave that wait to its own task.
+
+        Preemption uses this to interleave several threads within one step of the kernel.
+        """
         self._is_ahead = True
         self._switch()
         if self._waiter is not None:
@@ -236,41 +280,48 @@ class ProgramThread:
             _is_ctrl_c(error) and signal.SIGINT not in self.process.received
         )
 
-    def _has_ended(self) -> bool:
-        """Return whether the code has ended."""
+    def _is_finished(self) -> bool:
+        """Return whether the greenlet will never run again."""
         return self._greenlet.dead or self._is_abandoned
 
     def kill(self) -> None:
         """Unwind the thread by raising an exception where it waits, after its process has died."""
-        # The outer one first, which would take the end of the inner one for a normal return.
-        while not (self._is_abandoned or (self._has_ended() and self._innermost.dead)):
+        # If the program waits in a greenlet of its own, `_switch` unwinds the thread's greenlet
+        # first. That one would otherwise take the end of the inner one for a normal return.
+        while not (self._is_abandoned or (self._is_finished() and self._innermost.dead)):
             self._switch(GreenletExit())
         self.interrupt()
 
     def _switch(self, error: BaseException | None = None) -> None:
-        """Run the code until it waits."""
+        """Install the thread's global state, run its code until it waits, and restore the state.
+
+        Args:
+            error: an exception to raise in the code, instead of resuming it normally.
+        """
         process = self.process
         outside = current.thread
         if outside is None:
-            watch()
+            watch()  # detects code that blocks the real thread, in a call that is not simulated
         hooks = sys.get_asyncgen_hooks()
-        world = process.globals.enter()
+        outer_globals = process.globals.enter()
         current.thread = self
         current.turn += 1
         running = swap_running(*self._running)
-        sys.set_asyncgen_hooks(*self._hooks)
+        sys.set_asyncgen_hooks(*self._asyncgen_hooks)
         self._greenlet.parent = getcurrent()
         try:
             if error is None:
                 self._innermost.switch()
+            elif self._is_finished():
+                self._innermost.throw(error)
             else:
-                (self._innermost if self._has_ended() else self._greenlet).throw(error)
+                self._greenlet.throw(error)
         finally:
             self._running = swap_running(*running)
-            self._hooks = sys.get_asyncgen_hooks()
+            self._asyncgen_hooks = sys.get_asyncgen_hooks()
             sys.set_asyncgen_hooks(*hooks)
             current.thread = outside
-            process.globals.leave(world)
+            process.globals.leave(outer_globals)
 
     @property
     def frame(self) -> FrameType | None:
@@ -289,14 +340,14 @@ class ProgramThread:
 
     def wait(self, seconds: float | None) -> None:
         """Wait until `wake` is called, or until the timeout."""
-        self._switch_to_scheduler(seconds, deaf=False)
+        self._switch_to_scheduler(seconds, ignores_wake=False)
         self._woken = False
 
     def wait_until(self, condition: Callable[[], bool], timeout: float) -> bool:
         """Wait until ``condition()`` holds, checked after each `wake`; return whether it does.
 
         Args:
-            condition: the condition; the function may also take the object that it finds.
+            condition: the test. It may have an effect when it succeeds, such as acquiring a lock.
             timeout: the maximum time in seconds; negative for no limit.
         """
         deadline = None if timeout < 0 else self.process.monotonic() + timeout
@@ -315,22 +366,25 @@ class ProgramThread:
     def sleep(self, seconds: float) -> None:
         """Let virtual time pass."""
         if not seconds:  # a loop that only gives way must not stop the time
-            self._asked += _ASKS_OF_EMPTY_SLEEP
+            self._clock_readings += _READINGS_PER_EMPTY_SLEEP
             self.ask_time()
         until = self.process.monotonic() + seconds
         try:
             while True:
-                self.until, self.nap, before = until, object(), self._interruptions
-                self._switch_to_scheduler(seconds, deaf=True)
+                self.until = until
+                self.nap = object()
+                interruptions_before = self._interruptions
+                self._switch_to_scheduler(seconds, ignores_wake=True)
                 seconds = until - self.process.monotonic()
-                if self._interruptions == before or seconds <= 0:
+                # After a signal handler has run, the sleep continues, as `time.sleep` does.
+                if self._interruptions == interruptions_before or seconds <= 0:
                     break
         finally:
             self.nap = None
 
     def halt(self) -> None:
         """Wait to be unwound with the other threads, after this one has ended the process."""
-        if current.thread is self and not self._has_ended():
+        if current.thread is self and not self._is_finished():
             self.process.preemption.stop()
             self._switch_out()
 
@@ -338,7 +392,7 @@ class ProgramThread:
         """Raise in a thread of a dead process; never return if its code keeps catching that."""
         self._unwindings += 1
         if self._unwindings > _UNWINDINGS_MAX and self._greenlet:
-            self._ending = self._is_abandoned = True
+            self._code_has_ended = self._is_abandoned = True
             self.process.preemption.stop()
             self._switch_out()
         raise GreenletExit
@@ -350,17 +404,20 @@ class ProgramThread:
 
     def give_way(self) -> None:
         """Let other threads run, for no time; a call of `wake` is kept for the next wait."""
-        self._suspend(0.0, deaf=True)
+        self._suspend(0.0, ignores_wake=True)
 
     def hold_process(self) -> None:
         """Wait for the shortest time, and let no other thread of the process run before this one.
 
-        The caller may hold a lock in C, such as that of a buffered file, which would take another
-        simulated thread for the same one. The hold ends before signal handlers run, which may wait.
+        This gives a fault the chance to strike at this very place. The caller may hold a lock in C,
+        such as that of a buffered file, which cannot tell simulated threads apart, so no other may
+        run. The hold ends before signal handlers run, which may wait.
         """
         process = self.process
         process.preemption.stop()
-        process.holder, self._seconds, self._deaf = self, 1 / NANOSECONDS, True
+        process.holder = self
+        self._timeout = 1 / NANOSECONDS
+        self._ignores_wake = True
         try:
             self._switch_out()
         finally:
@@ -380,7 +437,8 @@ class ProgramThread:
         parent.switch()
         self._innermost = self._greenlet
 
-    def _switch_to_scheduler(self, seconds: float | None, *, deaf: bool) -> None:
+    def _switch_to_scheduler(self, seconds: float | None, *, ignores_wake: bool) -> None:
+        """Adjust the length of a wait to what a real machine would do, and then wait."""
         process = self.process
         if process.dead:
             self.unwind()
@@ -389,44 +447,48 @@ class ProgramThread:
             if seconds is not None:
                 seconds = max(seconds, process.observer.timer_slack)
                 if seconds and asyncio._get_running_loop() is None:
-                    seconds += _LATE_SECONDS
+                    seconds += _OVERSLEEP_SECONDS
         if seconds and process.host.kernel.strict_hosts:
+            # On a "strict" host, each reading of the clock advances it a little, ahead of the
+            # kernel's time. The wait must begin at the latest reading, so that lead is added.
             read_ns(process.host)  # so that the next equal wait ends later
             self._slack_ns = SLACK_NS if process.preemption.has_threads else 0
             seconds += (lead_ns(process.host) + self._slack_ns) / NANOSECONDS
         if process.preemption.has_threads:
             process.preemption.waits(self)
-        self._suspend(seconds, deaf=deaf)
+        self._suspend(seconds, ignores_wake=ignores_wake)
 
-    def _suspend(self, seconds: float | None, *, deaf: bool) -> None:
+    def _suspend(self, seconds: float | None, *, ignores_wake: bool) -> None:
+        """Wait, and then handle what has happened meanwhile: a kill, or signals."""
         process = self.process
-        self._seconds, self._deaf = seconds, deaf
+        self._timeout, self._ignores_wake = seconds, ignores_wake
         self._since_ns = before_ns = process.host.clock.monotonic_ns()
         if (
             seconds
-            and (deaf or not self._woken)
+            and (ignores_wake or not self._woken)
             and not (self._is_ahead or process.signals.stopped or Interrupter.pending)
             and process.host.kernel.skip_wait(seconds)
         ):
-            current.turn += 1
+            current.turn += 1  # The time has passed without a switch, but it counts as one.
         else:
             self._switch_out()
         if process.dead:
             raise GreenletExit
-        # Threads that hand work to each other until a deadline wait often, but for no time at all.
+        # Only a wait that took time resets the counts. Threads that pass work to each other until a
+        # deadline wait often, but for no time, and would never reach that deadline.
         if process.host.clock.monotonic_ns() != before_ns:
-            self._asked = self._busy_rounds = 0
+            self._clock_readings = self._busy_rounds = 0
         process.signals.handle(self)
         if process.preemption.has_threads:
             process.preemption.consider()
 
     def ask_time(self) -> None:
         """Count a clock reading; after many at one instant, advance the time a little."""
-        self._asked += 1
-        if self._asked >= _ASKED_MAX and not self.process.dead:
-            # Ever more, or a loop that polls would need hours to reach a timeout of a minute.
+        self._clock_readings += 1
+        if self._clock_readings >= _READINGS_MAX and not self.process.dead:
+            # The sleeps grow, or a loop that polls would need real hours for a timeout of a minute.
             rounds = self._busy_rounds + 1
-            self.sleep(_ASKED_MAX * _ASK_SECONDS * min(rounds, _SLOWEST))
+            self.sleep(_READINGS_MAX * _READING_SECONDS * min(rounds, _SLOWDOWN_MAX))
             self._busy_rounds = rounds
 
     def clear_wake(self) -> None:
@@ -436,13 +498,13 @@ class ProgramThread:
     def interrupt(self) -> None:
         """End the present wait, whatever it is for, so that signal handlers run."""
         self._interruptions += 1
-        self._deaf = False
+        self._ignores_wake = False
         self.wake()
 
     def wake(self) -> None:
         """End the present wait, or the next one if the code is not waiting."""
         self._woken = True
-        if self._waiter is not None and not self._deaf:
+        if self._waiter is not None and not self._ignores_wake:
             self._waiter.wake(None)
         if self.process.preemption.has_threads:
             self.process.preemption.woken(self)
