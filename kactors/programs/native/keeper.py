@@ -313,3 +313,8 @@ def _is_leftover(folder: Path) -> bool:
     except OSError:
         return False
     return True
+
+
+def flag_word(is_set: bool) -> str:
+    """Return a truth value as a word of a request to the keeper."""
+    return "yes" if is_set else ""

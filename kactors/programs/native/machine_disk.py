@@ -12,8 +12,9 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.programs.native.disk import HostFolder, Sandbox
+from kactors.programs.native.disk import HostFolder
 from kactors.programs.native.mounts import Mount
+from kactors.programs.native.sandbox import Sandbox
 from kactors.programs.network.name_server import NAMESERVER
 from kactors.system import platforms
 

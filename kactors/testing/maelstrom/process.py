@@ -15,9 +15,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.native.compiler import NativeUnavailable
 from kactors.programs.native.container import ContainerOptions, ContainerProcess
-from kactors.programs.native.disk import HostFolder, Launch
+from kactors.programs.native.disk import HostFolder
 from kactors.programs.native.installation import Installation
 from kactors.programs.native.keeper import check_available
+from kactors.programs.native.launch import Launch
 from kactors.programs.native.machine_disk import HOME, MachineDisk
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS

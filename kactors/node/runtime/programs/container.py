@@ -11,7 +11,8 @@ from kactors.node.runtime.cri import ContainerState, ContainerStatus
 from kactors.node.runtime.programs.log import ProgramLog
 from kactors.node.runtime.programs.volumes import PodFolders
 from kactors.programs.native.container import KILLED, ContainerOptions, ContainerProcess, Output
-from kactors.programs.native.disk import HostFolder, Launch
+from kactors.programs.native.disk import HostFolder
+from kactors.programs.native.launch import Launch
 from kactors.runtime import CancelScope, Event, cancel_scope, sleep
 from kactors.transport.streams.sim.tcp_stack import TcpStack
 

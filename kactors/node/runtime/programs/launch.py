@@ -19,7 +19,7 @@ from kactors.node.dns.pod_files import check_hostname
 from kactors.node.errors import ContainerNotStarted
 from kactors.node.pods.environment import command_line
 from kactors.node.pods.security import check_user, extra_groups, security_context
-from kactors.programs.native.disk import Launch
+from kactors.programs.native.launch import Launch
 
 _PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _NOT_CREATED: Final = "CreateContainerError"

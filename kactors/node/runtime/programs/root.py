@@ -11,10 +11,12 @@ from kactors.images import Image
 from kactors.node.errors import ContainerNotStarted
 from kactors.node.pods.environment import expand
 from kactors.programs.errors import ProgramError
-from kactors.programs.native.disk import HostFolder, Launch, Sandbox
+from kactors.programs.native.disk import HostFolder
 from kactors.programs.native.installation import Installation
+from kactors.programs.native.launch import Launch
 from kactors.programs.native.machine_disk import HOME, machine_folder
 from kactors.programs.native.mounts import Mount
+from kactors.programs.native.sandbox import Sandbox
 
 
 def make_root(

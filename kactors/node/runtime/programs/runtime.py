@@ -59,8 +59,8 @@ from kactors.node.runtime.programs.stand_ins import (
 from kactors.node.runtime.programs.volumes import NodeDisk, PodFolders
 from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.programs.native.container import ContainerProcess
-from kactors.programs.native.disk import Sandbox
 from kactors.programs.native.mounts import Volume
+from kactors.programs.native.sandbox import Sandbox
 from kactors.system import platforms
 
 _MIB: Final = 1 << 20
