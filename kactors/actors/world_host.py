@@ -341,7 +341,7 @@ def run_program(
     Args:
         may_exit: like ``may_fail``, but only for its exits, which a harness judges itself.
     """
-    from kactors.programs.program import make_program, name_of
+    from kactors.programs.factory import make_program, name_of
 
     if not name:  # such as "uvicorn", and "uvicorn-2" for a second one
         first = name_of(program)

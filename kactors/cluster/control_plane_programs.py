@@ -35,8 +35,8 @@ from kactors.cluster.errors import ClusterError
 from kactors.cluster.http_front import http_front, kubeconfig
 from kactors.cluster.plan import CONTROLLER_LIMIT, ActorPlan, Blueprint
 from kactors.controllers.controller_manager import CONTROLLERS, ControllerManager, ManagerConfig
+from kactors.programs.factory import make_program
 from kactors.programs.processes.garbage import collect_now_and_then
-from kactors.programs.program import make_program
 from kactors.runtime import sleep
 
 if TYPE_CHECKING:

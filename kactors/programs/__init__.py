@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from kactors.programs.errors import NeedsProcess as NeedsProcess
     from kactors.programs.errors import NotSimulated as NotSimulated
     from kactors.programs.errors import ProgramError as ProgramError
+    from kactors.programs.factory import name_of as name_of
+    from kactors.programs.factory import run_program as run_program
     from kactors.programs.lives import Exit as Exit
     from kactors.programs.program import Program as Program
-    from kactors.programs.program import name_of as name_of
-    from kactors.programs.program import run_program as run_program
 else:
     export_on_demand(__name__)

@@ -1,39 +1,49 @@
-"""A program on a simulated host, which is started in each life of the host."""
+"""Runs an unmodified Python program on a simulated host, inside the simulator's interpreter.
+
+Theory of operation
+===================
+
+A program is either a function of the test, or a *command* such as ``python service.py``. Each run
+of it, from a start to its exit or the crash of its host, is one *life*. The base class `Lives`
+starts and restarts it, and records its exits. `Program` adds how one life is run: it creates a
+simulated `Process` with its own environment, modules, output and view of the host's files, and runs
+the program in that process's main thread. `kactors.programs.factory` creates programs.
+
+The interpreter cannot simulate everything, for example not ``os.fork``. Such a call is *refused*.
+A command can then move to an *executable*: a real process whose system calls are intercepted
+(`NativeProgram`), which is slower. So each life is an `Attempt` that a refusal may end:
+
+* If nothing outside the program can have noticed that life, its changes are undone, and it starts
+  again as an executable. From then on, `Program` forwards its methods to that object.
+* Otherwise it is too late, and the run ends with an error that tells the user to put ``env`` before
+  the command, which makes it an executable from its start.
+
+Importing a command's modules is slow, so a life may reuse a `Spare`: modules that were imported in
+advance, with a snapshot that restores their state.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import inspect
-import os
 import signal
 import sys
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
-from functools import partial
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from traceback import clear_frames
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from kactors.evidence.notice import Notice
-from kactors.programs import patches
-from kactors.programs.command import (
-    CommandLine,
-    CommandText,
-    read_command,
-    split_env,
-    strings_of,
-    working_directory,
-)
 from kactors.programs.current import current
 from kactors.programs.errors import NeedsProcess, NotSimulated, ProgramError
+from kactors.programs.exit_status import SIGNAL_STATUS_BASE, exit_status_of, print_uncaught
 from kactors.programs.files.handover import Change
 from kactors.programs.files.host_files import HostFiles
 from kactors.programs.imports.module_space import ModuleSpace, Spare, leave
 from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.lives import NOT_EXECUTABLE, Exit, Lives, ProgramHost
 from kactors.programs.loops.loop import ProgramPolicy
-from kactors.programs.patches import files as file_patches
 from kactors.programs.patches import library_sockets
 from kactors.programs.patches.locks import deadlocked
 from kactors.programs.placement import ADD_ENV, Attempt, real_processes_around
@@ -43,16 +53,11 @@ from kactors.programs.processes.output import Output
 from kactors.programs.processes.process import Process, ProcessGlobals
 from kactors.programs.python_command import (
     apply_variables,
-    begins_in_interpreter,
-    option_of_python,
-    parse,
 )
 from kactors.runtime import sleep_forever
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import calling, place
-from kactors.runtime.interface import name_of as name_of_function
 from kactors.runtime.sim import SimHost
-from kactors.runtime.sim.unhandled import report_of
 
 if TYPE_CHECKING:
     from kactors.programs.native import NativeProgram
@@ -74,16 +79,36 @@ ENVIRONMENT: Final = {
 SPARES: Final[dict[object, list[Spare]]] = {}
 """Modules that were imported in advance for the lives of commands, by `Program.key`."""
 
-_IDS_OF_PROGRAM: Final = 10_000
-_WRITING_IN_C: Final = ("apsw", "duckdb", "h5py", "lmdb", "plyvel", "rocksdb", "rocksdict")
-_UTC: Final = (b"", b"UTC", b"UTC0", b"Etc/UTC", b"GMT")
+_PIDS_PER_PROGRAM: Final = 10_000
+"""Each program of a host gets a range of this many IDs for its processes and threads."""
+
+_LIBRARIES_WITH_FILES_IN_C: Final = (
+    "apsw",
+    "duckdb",
+    "h5py",
+    "lmdb",
+    "plyvel",
+    "rocksdb",
+    "rocksdict",
+)
+"""Libraries whose C code opens files directly, and so bypasses the files of a simulated host."""
+
+_NAMES_OF_UTC: Final = (b"", b"UTC", b"UTC0", b"Etc/UTC", b"GMT")
+"""The values of the variable TZ that agree with the local time of a simulated host."""
 
 
 class Program(Lives):
     """A Python program with its host; created by `run_program`.
 
     Args:
-        as_executable: makes the executable for a command that turns out to need a real process.
+        main: the function that runs the program.
+        arguments: its ``sys.argv``.
+        restart_after: the seconds until a restart after it has ended by itself; None for never.
+        script: whether it imports its own copies of modules, as a command does, instead of sharing
+            those of the test.
+        files: files of this machine by the path at which the program finds them.
+        as_executable: makes the executable for a command that turns out to need a real process;
+            None for a function.
 
     Attributes:
         name: the name of the actor that runs it.
@@ -111,17 +136,18 @@ class Program(Lives):
         self.executable: NativeProgram | None = None
         self.spares: list[Spare] = []
         self._as_executable = as_executable
-        self._has_executables = True  # until they are needed, nobody has to know
-        self._has_ended_run = False
-        self._attempt: Attempt | None = None
+        self._executables_available = True  # assumed until the creation of one has failed
+        self._has_ended_run = False  # whether `_end_run` was called; then it never starts again
+        self._attempt: Attempt | None = None  # that of the latest life in the interpreter
+        # For each life, the warnings about its refused calls, by the reason of the refusal.
         self._refusals: list[dict[str, Notice]] = []
         self._main = main
         self._arguments = arguments
         self._environment = environment
         self._directory = directory
-        self._script = script
+        self._has_own_modules = script
         self._output = Output.new_store()
-        self._given = dict(files or {})
+        self._given_files = dict(files or {})
         self._mounts: dict[str, str] = {}  # the same, with resolved paths
 
     @property
@@ -130,35 +156,46 @@ class Program(Lives):
         return self.host.name, self.name, *self._arguments, *self._environment.items()
 
     def _is_running(self) -> bool:
-        if self._attempt is not None and self._attempt.reason:  # it has not exited, but moved
+        if self._attempt is not None and self._attempt.reason:
+            # The simulated process was ended only to move the program to an executable.
             return self.has_process and bool(self.host.machine.up)
         return self.process is not None and not self.process.dead
 
     @property
     def output(self) -> str:
         """The end of what the program has written to standard output and standard error."""
-        return "".join(self._output) + (self.executable.output if self.executable else "")
+        output = "".join(self._output)
+        if self.executable is not None:
+            output += self.executable.output
+        return output
 
     def hints(self) -> list[str]:
         """Return a sentence for each port that other hosts cannot reach."""
         if self.executable is not None:
             return self.executable.hints()
+        if self.process is None:
+            return []
         return [
             f"{self.name} on {self.host.name} listens at 127.0.0.1:{port}: "
             "if other hosts are to reach it, let it listen at 0.0.0.0."
-            for port in (self.process.sockets.local_ports if self.process else ())
+            for port in self.process.sockets.local_ports
         ]
 
     def limits(self) -> list[Notice]:
         """Return sentences about what the simulation has left untested."""
         if self.process:
+            # These two checks report what they find to the host's files, which are read next.
             self.process.globals.space.review()
             library_sockets.report(self.process)
         limits = [*files_of(self.host).limits]
-        limits += (warning for of_life in self._refusals for warning in of_life.values())
+        for refusals in self._refusals:
+            limits += refusals.values()
         if self.executable is not None:
             return [*limits, *self.executable.limits()]
-        if self.process and self.process.globals.environ.get(b"TZ", b"").lstrip(b":") not in _UTC:
+        if (
+            self.process
+            and self.process.globals.environ.get(b"TZ", b"").lstrip(b":") not in _NAMES_OF_UTC
+        ):
             text = (
                 f"{self.name} has the variable TZ, but the local time of a simulated host is UTC: "
                 "use `zoneinfo`, or run it as an executable, as in `env python3 service.py`."
@@ -167,10 +204,11 @@ class Program(Lives):
         if stuck := deadlocked(self.process.threads if self.process else []):
             places = "".join(f"\n    {place(calling(thread.frame))}" for thread in stuck)
             text = (
-                f"threads of {self.name} on {self.host.name} wait for each other's locks:{places}"
+                f"threads of {self.name} on {self.host.name} wait for each other's locks; let "
+                f"them acquire the locks in the same order. They wait at:{places}"
             )
             limits.append(Notice("deadlock", text, program=self.name))
-        for library in _WRITING_IN_C:
+        for library in _LIBRARIES_WITH_FILES_IN_C:
             if library in sys.modules:
                 text = (
                     f"{library} is written in C, so it uses the machine's real files instead of "
@@ -196,18 +234,21 @@ class Program(Lives):
 
     def mount(self, path: str, file: str) -> None:
         """Make a real file visible at a path, to this program alone unless it is an executable."""
-        self._given[path] = file
+        self._given_files[path] = file
         if self.executable is not None:
             self.executable.mount(path, file)
         elif self.has_process:
             self._add_mount(path, file)
 
     def _add_mount(self, path: str, file: str) -> None:
-        files, seen = files_of(self.host), Path(self._directory, path).absolute()
-        files.make_directory(seen.parent)
-        self._mounts[files.resolve(str(seen))] = files.resolve(str(Path(file).absolute()))
+        """Redirect a path of the program in the interpreter to a real file."""
+        files = files_of(self.host)
+        mount_point = Path(self._directory, path).absolute()
+        files.make_directory(mount_point.parent)
+        self._mounts[files.resolve(str(mount_point))] = files.resolve(str(Path(file).absolute()))
 
     def _apply(self, change: Change) -> None:
+        """Create, replace or remove a file where the program will look for it."""
         if self.executable is not None:
             self.executable.provide(change)
         else:
@@ -215,13 +256,15 @@ class Program(Lives):
 
     async def _live_once(self) -> Exit:
         """Run the program once, and return how it ended."""
+        # The loop repeats if an attempt was ended, but no executable has taken over.
         while self.executable is None:
             if self._has_ended_run:
                 await sleep_forever()
             try:
+                # `_files` has the changes from `Lives.provide`, which are repeated at each start.
                 for path in self._files:
                     self._apply(self._files[path])
-                for path, file in self._given.items():
+                for path, file in self._given_files.items():
                     self._add_mount(path, file)
             except OSError as problem:
                 reason = f"{self.name} cannot get {path}: {problem.strerror}"
@@ -231,42 +274,28 @@ class Program(Lives):
         for change in self._files.values():
             self._apply(change)
         self.executable.changed_variables = self.changed_variables
+        # The executable runs one life only; this object still records exits, and restarts it.
         return await self.executable.live_as_part()
 
     async def _live_in_interpreter(self) -> Exit | None:
         """Run the program once; return how it ended, or None if it has needed a real process."""
         machine: Any = self.host.machine
         self._lives += 1
-        given = self._with_changes(self._environment)
-        environment = {**ENVIRONMENT, "HOSTNAME": machine.name, **given}
-        modules = ModuleGlobals(environment, script=self._script)
-        spares = self.spares or SPARES.get(self.key)  # their modules may have read variables
-        spare = spares.pop() if spares and not self.changed_variables else None
         files = HostFiles.of(machine)
-        space = ModuleSpace(shared=not self._script, report=files.report, spare=spare)
-        own = ProcessGlobals(environment, list(self._arguments), ProgramPolicy(), modules, space)
-        own.output = spare.output.moved_to(self._output) if spare else Output(self._output)
-        own.variables = own_variables(environment, is_command=self._script)
-        stack = machine.network.stack
-        process = self.process = Process(machine, stack, self.name, self._lives, own)
-        places = machine.program_places
-        process.number += _IDS_OF_PROGRAM * places.setdefault(self.name, len(places))
-        process.is_command, process.errors.expected = self._script, self.may_fail
-        process.interpreter.at_exit += spare.at_exit if spare else ()
-        process.files.host, process.files.mounts = files, self._mounts
-        files.refresh()
-        if self._directory:
-            files.make_directory(self._directory)
-            process.files.directory = process.files.first_directory = self._directory
+        spare = self._take_spare()
+        process = self._create_process(files, spare)
         is_command = self._as_executable is not None
         attempt = self._attempt = Attempt(
             process,
             files,
-            may_move=is_command and self._has_executables,
+            may_move=is_command and self._executables_available,
             ends_run=is_command and not self.may_exit,
         )
-        files.attempts[attempt], earlier_output = None, self._output.copy()
-        self._refusals = [*filter(None, self._refusals), attempt.refusals]
+        files.attempts[attempt] = None  # a set; it tells the attempt who else uses its files
+        earlier_output = self._output.copy()  # restored if this life is undone
+        self._refusals = [refusals for refusals in self._refusals if refusals]
+        self._refusals.append(attempt.refusals)
+        # While programs run, garbage is collected only at fixed virtual times, so that runs repeat.
         with own_garbage():
             try:
                 thread = await process.run(lambda: self._run(process))
@@ -277,53 +306,105 @@ class Program(Lives):
                 del files.attempts[attempt]
                 if attempt.reason:
                     self._leave_interpreter(attempt, earlier_output)
-        if attempt.reason:
+        if attempt.reason:  # the reason for which it needs a real process
             return None
-        status, error = _ending(process, thread.error)
-        if isinstance(error, NotSimulated):  # the exit shows it
+        status, error = exit_status_of(process, thread.error)
+        if isinstance(
+            error, NotSimulated
+        ):  # The exit reports this refusal, so it needs no warning.
             attempt.refusals.pop(str(error), None)
-        message = thread.error.code if isinstance(thread.error, SystemExit) else None
+        message = ""
+        if isinstance(thread.error, SystemExit) and isinstance(thread.error.code, str):
+            message = thread.error.code
         now = machine.clock.monotonic_ns() / NANOSECONDS
-        unprompted = status - 128 not in process.received
-        return Exit(status, error, now, message if isinstance(message, str) else "", unprompted)
+        # The exit is unprompted unless its status is that of a signal which the process has got.
+        unprompted = status - SIGNAL_STATUS_BASE not in process.received
+        return Exit(status, error, now, message, unprompted)
+
+    def _take_spare(self) -> Spare | None:
+        """Remove and return modules that were imported in advance, if the next life can use any."""
+        if self.changed_variables:  # The modules may have read the earlier values.
+            return None
+        spares = self.spares or SPARES.get(self.key)
+        return spares.pop() if spares else None
+
+    def _create_process(self, files: HostFiles, spare: Spare | None) -> Process:
+        """Create the process of a new life, and make it `process`; it does not run yet."""
+        machine: Any = self.host.machine
+        given = self._with_changes(self._environment)
+        environment = {**ENVIRONMENT, "HOSTNAME": machine.name, **given}
+
+        # The global state of Python that is swapped in whenever a thread of the process runs.
+        modules = ModuleGlobals(environment, script=self._has_own_modules)
+        space = ModuleSpace(shared=not self._has_own_modules, report=files.report, spare=spare)
+        state = ProcessGlobals(environment, list(self._arguments), ProgramPolicy(), modules, space)
+        state.output = spare.output.moved_to(self._output) if spare else Output(self._output)
+        state.variables = own_variables(environment, is_command=self._has_own_modules)
+
+        process = Process(machine, machine.network.stack, self.name, self._lives, state)
+        self.process = process
+        # Programs are numbered in the order of their first starts, so their PIDs never collide.
+        index = machine.program_places.setdefault(self.name, len(machine.program_places))
+        process.number += _PIDS_PER_PROGRAM * index
+        process.is_command = self._has_own_modules
+        process.errors.expected = self.may_fail
+        if spare:
+            process.interpreter.at_exit += spare.at_exit  # registered during the import
+
+        process.files.host = files
+        process.files.mounts = self._mounts
+        files.refresh()  # applies a power failure that has happened since the last life
+        if self._directory:
+            files.make_directory(self._directory)
+            process.files.directory = process.files.first_directory = self._directory
+        return process
 
     def _leave_interpreter(self, attempt: Attempt, earlier_output: deque[str]) -> None:
         """Prepare the next start after a life that has needed a real process, or end the run."""
         assert self._as_executable is not None, "only the life of a command is ended"
-        leave()  # the modules of another process may be installed
-        place = self.host.name, self.name
+        leave()  # restores the real `sys.modules`; those of a simulated process may be installed
+        host_and_name = self.host.name, self.name
         subject = f"{self.name} on {self.host.name}"
         if not attempt.has_effects:
             attempt.undo()
             self._output = earlier_output
         try:
-            executable = self._as_executable(self._given)
+            executable = self._as_executable(self._given_files)
         except ProgramError as problem:
-            self._has_executables = False
+            # Unless a call was refused, the program can start again in the interpreter.
+            self._executables_available = False
             if attempt.is_refused:
-                self._end_run(_without_process(subject, attempt.reason, problem), attempt)
+                self._end_run(no_process_error(subject, attempt.reason, problem), attempt)
             return
-        real_processes_around(self.host.machine).add(place)
+        # Recorded so that a later run of the test can start it as an executable at once.
+        real_processes_around(self.host.machine).add(host_and_name)
         if attempt.has_effects:
             text = (
                 f"{subject} needs a real process, and cannot begin again with one, because others "
                 f"may have noticed it already: {ADD_ENV}.\n{attempt.reason}"
             )
-            self._end_run(NeedsProcess(text, (place,)), attempt)
+            self._end_run(NeedsProcess(text, (host_and_name,)), attempt)
         else:
-            cause = attempt.reason.removeprefix(f"{self.process!r} ").partition("\n")[0]
-            sys.stderr.write(f"{subject} gets a real process: {cause.partition(': ')[0]}\n")
+            # A reason has the form "<process> <what it did>: <details>". Only the middle is shown.
+            first_line = attempt.reason.removeprefix(f"{self.process!r} ").partition("\n")[0]
+            cause = first_line.partition(": ")[0]
+            sys.stderr.write(f"{subject} gets a real process: {cause}\n")
             self.executable, self.process = executable, None
             attempt.refusals.clear()
 
     def _end_run(self, error: ProgramError, attempt: Attempt) -> None:
-        """Raise an error in the test; from here it would only reach the actor's supervisor."""
+        """End the simulation with an error that reaches the test.
+
+        If it were raised here, it would only fail the actor that runs the program, which would be
+        restarted. So it is raised from a callback of the simulation's event loop.
+        """
 
         def fail(_: None) -> NoReturn:
             attempt.refusals.clear()
             raise error
 
-        self._has_ended_run, kernel = True, self.host.machine.kernel
+        self._has_ended_run = True
+        kernel = self.host.machine.kernel
         kernel.call_at(kernel.now_ns, fail, None)
 
     def _run(self, process: Process) -> None:
@@ -331,7 +412,10 @@ class Program(Lives):
         thread = current.thread
         assert thread is not None, "this is the function of a thread"
         failure = None
-        for variable, reason in apply_variables(self._environment, is_command=self._script):
+        # This applies PYTHONPATH, and yields those of Python's variables that have no effect here.
+        for variable, reason in apply_variables(
+            self._environment, is_command=self._has_own_modules
+        ):
             text = (
                 f"{self.name} has the variable {variable}, {reason}: run it as an executable, as "
                 "in `env python3 service.py`."
@@ -350,133 +434,17 @@ class Program(Lives):
                 process.errors.add(failure)
             else:
                 self.assertions += process.errors.add_of_exit(failure)
-            if isinstance(failure := _report(failure), SystemExit):
+            failure = print_uncaught(failure)
+            if isinstance(failure, SystemExit):
                 clear_frames(failure.__traceback__)  # which finalizes their variables
         if not process.dead:
-            process.interpreter.finish(thread)
+            process.interpreter.finish(thread)  # waits for other threads, and runs `atexit`
         if failure is not None:
             raise failure
 
 
-def run_program(
-    host: ProgramHost,
-    program: CommandText | Main,
-    *,
-    name: str = "",
-    environment: Mapping[str, str] | None = None,
-    directory: str | os.PathLike[str] = "",
-    restart_after: float | None = None,
-    files: Mapping[str, str] | None = None,
-    may_fail: bool = False,
-) -> Program:
-    """Run a program on a simulated host, and again each time the host restarts.
-
-    Args:
-        host: a host of a `kactors.actors.World`.
-        program: a function that returns the main coroutine of an asyncio program, a function that
-            blocks (and may call `asyncio.run`), or a command: a list of words, or a line as in a
-            Procfile, such as ``DEBUG=1 gunicorn shop.wsgi --bind 0.0.0.0:$PORT``. A Python command
-            runs in the simulator's interpreter unless it needs a real process, or has ``env``
-            before it. Others always get one.
-        name: the name of the program's actor; derived from ``program`` unless given.
-        environment: additional environment variables; those of this machine are not inherited.
-        directory: the working directory, relative to that of the test.
-        restart_after: the seconds until a restart after the program has ended by itself.
-        files: files of this machine by the path at which the program finds them.
-        may_fail: whether to ignore its failures. Otherwise the world raises `ProgramError` at its
-            end if the program has failed and the test has not looked at `Program.exits` since,
-            and it reports the errors that nobody has handled in the program's tasks and threads.
-
-    Raises:
-        ProgramError: the host is not simulated, or the command line names no program.
-    """
-    started: Program = host.run_program(
-        program,
-        name=name,
-        environment=environment,
-        directory=directory,
-        restart_after=restart_after,
-        files=files,
-        may_fail=may_fail,
-    )
-    return started
-
-
-def make_program(
-    host: ProgramHost,
-    program: CommandText | Main,
-    *,
-    name: str,
-    environment: Mapping[str, str],
-    restart_after: float | None,
-    files: Mapping[str, str],
-    directory: str | os.PathLike[str] = "",
-    own_modules: bool = False,
-) -> Program | NativeProgram:
-    """Return a program for a host, without starting it; for the arguments see `run_program`.
-
-    Args:
-        own_modules: whether a function imports its own copies of modules, as a command does.
-
-    Raises:
-        ProgramError: as `run_program`.
-    """
-    if not isinstance(host.machine, SimHost):
-        raise ProgramError(f"{host.name} is a live host: start the program as a process of its own")
-    name = name or name_of(program)
-    environment = strings_of(environment, name)
-    if isinstance(program, Sequence):
-        line = read_command(program, environment, directory)
-        for warning in line.warnings(name):
-            files_of(host).report(warning)
-        as_executable = partial(_make_executable, host, name, line, environment, restart_after)
-        if not begins_in_interpreter(line):
-            return as_executable(files)
-        command = parse(line)
-        if (host.name, name) in real_processes_around(host.machine):
-            return as_executable(files)
-        main, arguments, script = command.run, list(command.arguments), True
-        environment = {**environment, **line.assigned}
-    elif not inspect.isgeneratorfunction(program) and callable(program):
-        main, arguments, script, as_executable = program, [name], own_modules, None
-    else:
-        raise ProgramError(f"{program!r} is no program: give a command or a function without yield")
-    patches.install()
-    file_patches.install()
-    return Program(
-        host,
-        name,
-        main,
-        arguments,
-        environment,
-        restart_after,
-        script=script,
-        files=files,
-        directory=working_directory(directory),
-        as_executable=as_executable,
-    )
-
-
-def _make_executable(
-    host: ProgramHost,
-    name: str,
-    line: CommandLine,
-    environment: Mapping[str, str],
-    restart_after: float | None,
-    files: Mapping[str, str],
-) -> NativeProgram:
-    from kactors.programs.native import NativeProgram, NativeUnavailable
-
-    try:
-        return NativeProgram(host, name, line, environment, restart_after, files)
-    except NativeUnavailable as problem:
-        if option := option_of_python(line):
-            reason = f"Only a new interpreter follows Python's option {option}."
-            raise _without_process(f"{name} on {host.name}", reason, problem) from None
-        raise
-
-
-def _without_process(subject: str, reason: str, problem: ProgramError) -> ProgramError:
+def no_process_error(subject: str, reason: str, problem: ProgramError) -> ProgramError:
+    """Return the error for a program that needs a real process, on a machine that offers none."""
     text = f"{subject} has to run as an executable, which is not possible here: {problem}\n{reason}"
     return type(problem)(text)
 
@@ -486,54 +454,3 @@ def files_of(host: ProgramHost) -> HostFiles:
     if not isinstance(host.machine, SimHost):
         raise ProgramError(f"{host.name} is a live host: use the files of the machine")
     return HostFiles.of(host.machine)
-
-
-def name_of(program: CommandText | Main) -> str:
-    """Return the default name of a program.
-
-    Example:
-        >>> name_of("python3 tools/operator.py --verbose")
-        'operator'
-        >>> name_of("env LOG=debug ./manager")
-        'manager'
-    """
-    if isinstance(program, Sequence):
-        words = split_env(read_command(program).words)[1]
-        words = [word for word in words if word not in {"python", "python3", "-m"}]
-        if words and words[0].startswith("-"):  # as in "env python3 -c ..."
-            return "python"
-        return words[0].rpartition("/")[2].removesuffix(".py") if words else "program"
-    return name_of_function(program).rpartition(".")[2].strip("<>")
-
-
-def _report(error: BaseException) -> BaseException:
-    """Print the exception that ends a program; return it, or the exit of the program's hook."""
-    if isinstance(error, SystemExit):
-        if not isinstance(error.code, int | None):
-            _print_error(f"{error.code}\n")
-    elif sys.excepthook is sys.__excepthook__:
-        _print_error(report_of(error))
-    else:
-        try:
-            sys.excepthook(type(error), error, error.__traceback__)
-        except SystemExit as other:
-            return _report(other)
-        except Exception as other:  # noqa: BLE001 - reported as Python does
-            _print_error(f"Error in sys.excepthook:\n{report_of(other)}\n")
-            _print_error(f"Original exception was:\n{report_of(error)}")
-    return error
-
-
-def _print_error(text: str) -> None:
-    with suppress(AttributeError, ValueError):  # the program has removed or closed the stream
-        sys.stderr.write(text)
-
-
-def _ending(process: Process, error: BaseException | None) -> tuple[int, BaseException | None]:
-    """Return Python's exit status, and the unhandled exception."""
-    if process.status is not None or error is None:
-        return process.status or 0, None
-    if isinstance(error, SystemExit):
-        return (error.code or 0) & 0xFF if isinstance(error.code, int | None) else 1, None
-    status = 128 + signal.SIGINT if isinstance(error, KeyboardInterrupt) else 1
-    return status, None if status - 128 in process.received else error

@@ -1,4 +1,8 @@
-"""The exit functions of programs, their immediate exits, and the files that an exit flushes."""
+"""Patches for the end of a simulated process: `atexit`, finalizers, `os._exit` and `os.abort`.
+
+The patches of `io.open` and of asyncio's own loop class belong here because they record what the
+process has to flush or close when it ends.
+"""
 
 import atexit
 import io

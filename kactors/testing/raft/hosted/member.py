@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any, Final
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current, outside_of_programs
 from kactors.programs.errors import NotSimulated
+from kactors.programs.factory import make_program
 from kactors.programs.processes.background_errors import NETWORK_ERRORS
-from kactors.programs.program import make_program
 from kactors.runtime.frames import calling
 from kactors.runtime.statements import exception_fields
 from kactors.search.error_locations import located, location_of
