@@ -162,7 +162,10 @@ class World:
         """
         tcp = self.network.tcp
         aliases = (aliases,) if isinstance(aliases, str) else aliases
-        for wanted in (*aliases, *[name] * (name in self._aliases)):
+        new_names = list(aliases)
+        if name in self._aliases:  # It is an alias of another host.
+            new_names.append(name)
+        for wanted in new_names:
             if tcp.knows(wanted):
                 raise ValueError(
                     f"{wanted!r} is a name of {tcp.names.host(wanted)}: choose another"

@@ -90,7 +90,7 @@ def why_missed(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> str:
         return f"never started: {why_not_started(missed, hosts)}"
     if isinstance(fault.start, At):
         return "never started: the world ended or was healed before; let it run for longer"
-    late = ", or too late for its delay" * bool(fault.start.delay)
+    late = ", or too late for its delay" if fault.start.delay else ""
     return f"never started: its trigger {fault.start!r} never occurred{late}"
 
 
@@ -105,10 +105,12 @@ def why_not_started(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> 
                 f"{opening} when no host that was down was {role}; Bounce restarts one that is up"
             )
         case _ if symbols:
-            other = "other " * (len(symbols) < len(fault.hosts()))
-            may_be_late = isinstance(fault.end, Until) and not isinstance(fault.start, At)
-            late = f", or after {fault.end!r}" * may_be_late
-            return f"{opening} when no {other}host was {' or '.join(symbols)}{late}"
+            also_names_hosts = len(symbols) < len(fault.hosts())
+            nobody = "no other host" if also_names_hosts else "no host"
+            reason = f"{opening} when {nobody} was {' or '.join(symbols)}"
+            if isinstance(fault.end, Until) and not isinstance(fault.start, At):
+                reason += f", or after {fault.end!r}"
+            return reason
         case _ if isinstance(fault.end, Until) and not missed.attempted:
             return f"{opening} too late: {fault.end!r} was over by then"
         case KillActor(address=address) | StopActor(address=address):
@@ -122,8 +124,10 @@ def why_not_started(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> 
             others = f"; there are {', '.join(near)}" if near else ""
             return f"{opening} when no actor {name} ran on {host}{others}"
         case Restart(host=host):
-            is_down = host in hosts and not hosts[host].machine.up
-            return f"{opening} when {host} was up" + ", or switched off by a cloud" * is_down
+            reason = f"{opening} when {host} was up"
+            if host in hosts and not hosts[host].machine.up:
+                reason += ", or switched off by a cloud"
+            return reason
         case _ if fault.stops_host:
             return f"{opening} when {fault.hosts()[0]} was down"
         case ServiceFault():

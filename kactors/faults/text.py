@@ -165,8 +165,10 @@ def _construct_checked(cls: type, arguments: Mapping[str, Any], path: str) -> An
         return cls(**{**arguments, **seconds})
     except InvalidFaultError as exc:
         field_path = f"{path}.{exc.field}" if exc.field else path
-        examples = f", or a duration such as {DURATION_EXAMPLES}" * (exc.field in durations)
-        raise SchemaError(f"{exc}{examples}", path=field_path) from exc
+        problem = str(exc)
+        if exc.field in durations:
+            problem += f", or a duration such as {DURATION_EXAMPLES}"
+        raise SchemaError(problem, path=field_path) from exc
     except (KactorsError, TypeError, ValueError) as exc:
         raise SchemaError(str(exc), path=path) from exc
 

@@ -128,8 +128,10 @@ def _without_effect(fault: Fault, reason: str) -> Notice:
 
 
 def _classes_of(fault: Fault) -> tuple[str, ...]:
-    has_point = any(isinstance(trigger, Point) for trigger in fault.triggers())
-    return *_classes((type(fault),), fault.hosts()), *["fault at a point"] * has_point
+    classes = _classes((type(fault),), fault.hosts())
+    if any(isinstance(trigger, Point) for trigger in fault.triggers()):
+        return (*classes, "fault at a point")
+    return classes
 
 
 def _classes(kinds: tuple[type[Fault], ...], hosts: tuple[str, ...]) -> tuple[str, ...]:

@@ -92,9 +92,10 @@ class _DecoderWriter(ExpressionWriter):
     ) -> None:
         cls = layout.cls
         missing = len(layout.fields) - count
-        source = Source(
-            f"decode {cls.__module__}.{cls.__qualname__}" + (f" without {missing}" * bool(missing))
-        )
+        title = f"decode {cls.__module__}.{cls.__qualname__}"
+        if missing:
+            title += f" without {missing}"
+        source = Source(title)
         otherwise = kept_or_malformed if tables.exact else malformed
         super().__init__(source, tables, tables.decoders, tables.record_decoders, otherwise)
         self._layout = layout

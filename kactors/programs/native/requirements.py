@@ -40,7 +40,8 @@ def check_system_calls() -> None:
     """Raise `NativeUnavailable` if a call of the tracer is refused; warn if runs cannot repeat."""
     libc = ctypes.CDLL(None, use_errno=True)
     if refusals := _refused_calls(libc):
-        calls = f"the system call{'s' * (len(refusals) > 1)} {', '.join(refusals)}"
+        noun = "system call" if len(refusals) == 1 else "system calls"
+        calls = f"the {noun} {', '.join(refusals)}"
         remedy = (
             "They need Linux 5.12 on a real processor: an emulator, such as that of Docker's "
             "--platform, or a sandbox such as gVisor does not have them"

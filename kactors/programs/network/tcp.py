@@ -99,7 +99,9 @@ class TcpSocket(Socket):
         endpoint = connection.endpoint
         if endpoint.error is not None:
             shut = self._events_of_shutdown(reading=True, writing=True)
-            return select.POLLOUT | select.POLLERR * self.has_error | shut
+            if self.has_error:
+                return select.POLLOUT | select.POLLERR | shut
+            return select.POLLOUT | shut
         events = select.POLLIN if endpoint.unread else 0
         # A third of the buffer has to be free.
         if self.shut_write or (

@@ -66,7 +66,10 @@ class UdpSocket(Socket):
     def events(self) -> int:
         """Return the events that `poll` would report."""
         events = self._events_of_shutdown(reading=self.shut_read, writing=self.shut_write)
-        events |= select.POLLIN * bool(self._queue) | select.POLLERR * bool(self._error)
+        if self._queue:
+            events |= select.POLLIN
+        if self._error:
+            events |= select.POLLERR
         return events | select.POLLOUT
 
     def setsockopt(self, sock: Any, level: int, option: int, value: Any, *size: int) -> None:

@@ -349,8 +349,11 @@ class UnixDatagrams(UnixSocket):
     def events(self) -> int:
         """Return the events that `poll` would report."""
         events = self._events_of_shutdown(reading=self.shut_read, writing=self.shut_write)
-        has_room = self._other is None or self._other._has_room_for(self)
-        return events | select.POLLIN * bool(self._queue) | select.POLLOUT * has_room
+        if self._other is None or self._other._has_room_for(self):
+            events |= select.POLLOUT
+        if self._queue:
+            events |= select.POLLIN
+        return events
 
     def _permitted(self, receiver: Self) -> Self:
         if receiver._other not in {None, self}:

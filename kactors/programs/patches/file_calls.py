@@ -74,7 +74,8 @@ class Call(NamedTuple):
         real, given = self.host.real(name), os.fsdecode(path)
         if real == os.path.abspath(given) and not self.files.directory and ".." not in given:
             return path
-        real += "/" * given.endswith("/")
+        if given.endswith("/"):
+            real += "/"
         return os.fsencode(real) if isinstance(path, bytes) else real
 
     def to_change(
