@@ -1,9 +1,9 @@
 """Runs unmodified programs on simulated hosts, in virtual time and from one seed.
 
-In the order of reading: `program` (which `WorldHost.run_program` starts), `placement` (whether it
-needs a real process), `processes` (one execution of it, and its threads), `loops` (asyncio in
-virtual time), `network`, `files` and `imports` (its resources), and `patches` (the replacements in
-Python's library that lead to them).
+In the order of reading: `factory` (which `WorldHost.run_program` calls), `program` (which it
+creates), `placement` (whether that needs a real process), `processes` (one execution of it, and its
+threads), `loops` (asyncio in virtual time), `network`, `files` and `imports` (its resources), and
+`patches` (the replacements in Python's library that lead to them).
 """
 
 from typing import TYPE_CHECKING

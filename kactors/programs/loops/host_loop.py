@@ -186,8 +186,8 @@ class _DirectCall(ProgramThread):
     def ask_time(self) -> None:
         """Do nothing: time cannot pass during a plain handler."""
 
-    def _switch_to_scheduler(self, seconds: float | None, *, deaf: bool) -> NoReturn:
-        del seconds, deaf
+    def _switch_to_scheduler(self, seconds: float | None, *, ignores_wake: bool) -> NoReturn:
+        del seconds, ignores_wake
         raise NotSimulated(
             "a plain handler cannot block in the simulated world: make it `async def`, and await "
             "the asynchronous form of the call or `asyncio.to_thread`"
