@@ -203,7 +203,8 @@ def _collect_handlers(actor_class: type) -> dict[type, Handler]:
             if message_type in by_type:
                 other = by_type[message_type].method
                 raise HandlerError(
-                    f"{handler_name} and {other} both take {message_type.__qualname__}"
+                    f"{handler_name} and {other} both take {message_type.__qualname__}: "
+                    "keep one handler for each type of message"
                 )
             by_type[message_type] = handler
     return by_type

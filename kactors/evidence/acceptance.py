@@ -76,7 +76,8 @@ class Acceptance:
             if any(rule.matches(finding, "finding") for finding in findings):
                 continue
             if not any(rule.matches(warning, "warning") for warning in warnings):
-                text = f"{rule.origin} {quote(rule.value)} matches no {rule.noun}"
+                given = f"{rule.origin} {quote(rule.value)}"
+                text = f"{given} matches no {rule.noun}; correct or remove it"
                 unused.append(Notice("unused-accept", text, value=rule.value))
         return unused
 

@@ -31,6 +31,10 @@ Verdict = Literal["held", "violated", "inconclusive"]
 #: The exit status of a command for each verdict. Status 2 is for usage errors and broken files.
 EXIT_STATUS: Final[Mapping[Verdict, int]] = {"held": 0, "violated": 1, "inconclusive": 3}
 
+_NO_RUN_FINISHED: Final = "no run finished: fix any errors, or allow more time"
+_NO_FAULT_STARTED: Final = "none of the faults started: check their starts and targets"
+_NO_GOAL_JUDGED: Final = "none of the goals was judged: check the names in them"
+
 
 def _distinct(warnings: Iterable[str]) -> tuple[Notice, ...]:
     """Drop warnings that repeat an id and a first line; further lines differ by seed."""
@@ -66,7 +70,7 @@ class Evidence:
 
 def fault_took_effect(*, observed: bool) -> Evidence:
     """Return the evidence that a fault had an effect; waivable, as some cannot be observed."""
-    lack = "none of the faults had an effect"
+    lack = "none of the faults had an effect: check their targets"
     return Evidence("fault-took-effect", lack, observed, can_be_waived=True)
 
 
@@ -158,17 +162,17 @@ class Coverage:
         others = [evidence for evidence in self.evidence if evidence not in required]
         if self.idle:
             required.append(Evidence("program-worked", self.idle, observed=False))
-        finished = Evidence("run-finished", "no run finished", self.runs > 0)
+        finished = Evidence("run-finished", _NO_RUN_FINISHED, self.runs > 0)
         if not self.runs:  # the test's own evidence may say why
             return (*required, *others, finished)
         required.append(finished)
         may_have_no_fault = self.random_faults and self.runs == 1
         if self.faults_listed and not may_have_no_fault:
             has_started = self.faults_started > 0
-            required.append(Evidence("fault-started", "none of the faults started", has_started))
+            required.append(Evidence("fault-started", _NO_FAULT_STARTED, has_started))
         if self.goals_listed:
             was_judged = self.goals_judged > 0
-            required.append(Evidence("goal-judged", "none of the goals was judged", was_judged))
+            required.append(Evidence("goal-judged", _NO_GOAL_JUDGED, was_judged))
         return (*required, *others)
 
     @property

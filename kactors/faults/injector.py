@@ -388,9 +388,15 @@ class Injector:
             down = self._still_down(state) if state.active else state.down
             # A network fault tests nothing if each of its links ends at a host that is down.
             if isinstance(fault, NetworkFault) and needs_one_of(fault, down):
-                reasons[state.fault] = f"had no effect: {', '.join(down)} was down all the while"
+                reasons[state.fault] = (
+                    f"had no effect: {', '.join(down)} {'was' if len(down) == 1 else 'were'} down "
+                    "all the while; start it while its hosts are up"
+                )
             elif fault is not None and state.watch is not None:
-                reasons[state.fault] = f"never ended: its trigger {fault.end!r} never occurred"
+                reasons[state.fault] = (
+                    f"never ended: its trigger {fault.end!r} never occurred; choose another, or "
+                    "give a duration"
+                )
         return reasons
 
     def _still_down(self, state: _FaultState) -> dict[str, int]:

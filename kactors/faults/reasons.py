@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping, Sequence
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import attrs
 
@@ -25,6 +25,8 @@ from kactors.wire import registered
 if TYPE_CHECKING:
     from kactors.faults.injector import WithoutEffect
     from kactors.faults.message import Drop
+
+_CHECK_OR_PROLONG: Final = "check its target, or let it last longer"
 
 
 def fault_name(fault: Fault) -> str:
@@ -91,7 +93,7 @@ def why_missed(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> str:
     if isinstance(fault.start, At):
         return "never started: the world ended or was healed before; let it run for longer"
     late = ", or too late for its delay" if fault.start.delay else ""
-    return f"never started: its trigger {fault.start!r} never occurred{late}"
+    return f"never started: its trigger {fault.start!r} never occurred{late}; choose another"
 
 
 def why_not_started(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> str:
@@ -110,29 +112,30 @@ def why_not_started(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> 
             reason = f"{opening} when {nobody} was {' or '.join(symbols)}"
             if isinstance(fault.end, Until) and not isinstance(fault.start, At):
                 reason += f", or after {fault.end!r}"
-            return reason
+            return f"{reason}; check its target and its start"
         case _ if isinstance(fault.end, Until) and not missed.attempted:
-            return f"{opening} too late: {fault.end!r} was over by then"
+            return f"{opening} too late: {fault.end!r} was over by then; give a later end"
         case KillActor(address=address) | StopActor(address=address):
             host, _, name = address.partition("/")
             # The hosts of a live cluster have their actors in other processes.
             names = list(getattr(getattr(hosts.get(host), "system", None), "cells", ()))
             if name in names:
-                return f"{opening} when {address} was down or starting"
+                return f"{opening} when {address} was down or starting; choose another start"
             topmost = sorted(names, key=lambda actor: (actor.count("/"), actor))
             near = get_close_matches(name, names, n=3) or topmost[:10]
             others = f"; there are {', '.join(near)}" if near else ""
-            return f"{opening} when no actor {name} ran on {host}{others}"
+            advice = "check the name, or start the fault later"
+            return f"{opening} when no actor {name} ran on {host}{others}; {advice}"
         case Restart(host=host):
             reason = f"{opening} when {host} was up"
             if host in hosts and not hosts[host].machine.up:
                 reason += ", or switched off by a cloud"
-            return reason
+            return f"{reason}; crash it first, or use Bounce"
         case _ if fault.stops_host:
-            return f"{opening} when {fault.hosts()[0]} was down"
+            return f"{opening} when {fault.hosts()[0]} was down; start it while the host is up"
         case ServiceFault():
-            return f"{opening} when there was nothing that it could affect"
-    return f"{opening} when its target was not there"
+            return f"{opening} when there was nothing that it could affect; check its target"
+    return f"{opening} when its target was not there; check the target, or start it later"
 
 
 def why_no_effect(fault: Fault) -> str:
@@ -142,15 +145,21 @@ def why_no_effect(fault: Fault) -> str:
 
     match fault:
         case Drop() | Hold():
-            return "no message matched it"
+            return "no message matched it; check its pattern, or let it last longer"
         case NetworkFault() if getattr(fault, "probability", 1) < 1:
-            return "nothing was sent over these links while it lasted, or chance spared all of it"
+            return (
+                "nothing was sent over these links while it lasted, or chance spared all of it; "
+                "raise its probability, or let it last longer"
+            )
         case NetworkFault():
-            return "nothing was sent over these links while it lasted"
+            return f"nothing was sent over these links while it lasted; {_CHECK_OR_PROLONG}"
         case PacketFault():
-            return "it selected no pod with a network of its own, or affected no packet"
+            return (
+                "it selected no pod with a network of its own, or affected no packet; "
+                f"{_CHECK_OR_PROLONG}"
+            )
         case ServiceFault() if query := getattr(fault, "pods", ""):
-            return f"it found nothing to strike in a running pod of `{query}`"
+            return f"it found nothing to strike in a running pod of `{query}`; check its target"
         case VolumeFull() | VolumeLost() | VolumeReadOnly():
             return (
                 "it affected no call while it lasted; simulated containers do not read or write "
@@ -158,10 +167,18 @@ def why_no_effect(fault: Fault) -> str:
                 "has to be in a container's volumeMounts"
             )
         case VolumeStuck():
-            return "no pod with that volume in its volumeMounts ended while it lasted"
+            return (
+                "no pod with that volume in its volumeMounts ended while it lasted; delete such a "
+                "pod during the fault"
+            )
         case ServiceFault():
-            return "it affected no call while it lasted"
+            return f"it affected no call while it lasted; {_CHECK_OR_PROLONG}"
         case Reset():
-            return "these hosts had no open TCP connection; actors outside a cluster need none"
-    lasted = " while it lasted" if fault.lasting else ""
-    return f"it affected nothing on {', '.join(fault.hosts())}{lasted}"
+            return (
+                "these hosts had no open TCP connection; actors outside a cluster need none, so "
+                "use Cut for them, or else start it later"
+            )
+    reason = f"it affected nothing on {', '.join(fault.hosts())}"
+    if fault.lasting:
+        return f"{reason} while it lasted; {_CHECK_OR_PROLONG}"
+    return f"{reason}; check its target, or choose another start"

@@ -29,7 +29,10 @@ class Semaphore:
         if initial_value < 0:
             raise ValueError(f"a semaphore begins at 0 or above, not at {initial_value}")
         if max_value is not None and max_value < initial_value:
-            raise ValueError(f"a semaphore of at most {max_value} begins at {initial_value}")
+            raise ValueError(
+                f"a semaphore of at most {max_value} cannot begin at {initial_value}: "
+                "give an initial value from 0 to the maximum"
+            )
         self._value = initial_value
         self._max_value = max_value
         self._waiters: OrderedDict[Waiter[None], None] = OrderedDict()

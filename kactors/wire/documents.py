@@ -250,7 +250,7 @@ def _dict_with_unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 
 def _refuse_constant(name: str) -> Any:
-    raise ValueError(f"{name} is not a number that JSON supports")
+    raise ValueError(f"{name} is not a number that JSON supports: quote it")
 
 
 _DECODER: Final = json.JSONDecoder(

@@ -106,7 +106,7 @@ def test_a_comparison_that_is_cut_off_has_no_run(given):
     result = kactors(COMPARE)
 
     assert (result.exit_code, result.stdout) == (1, "")
-    assert "INCONCLUSIVE: no run finished" in result.stderr
+    assert "INCONCLUSIVE: no run finished: fix any errors, or allow more time" in result.stderr
 
 
 def test_a_comparison_ends_at_its_next_second_when_the_time_is_over(given, monkeypatch):
@@ -150,7 +150,8 @@ def test_the_warnings_of_a_rafts_replay_go_to_standard_error():
     assert result.exit_code == 0
     assert (
         result.stderr
-        == "warning: --accept gone matches no finding or warning [unused-accept:gone]\n"
+        == "warning: --accept gone matches no finding or warning; correct or remove it "
+        "[unused-accept:gone]\n"
     )
 
 

@@ -79,7 +79,7 @@ def test_a_fault_after_the_end_of_the_run_is_inconclusive(command):
 
     result = json.loads(done.stdout)
     assert (done.exit_code, result["verdict"]) == (3, "inconclusive")
-    assert result["inconclusive"] == "none of the faults started"
+    assert result["inconclusive"] == "none of the faults started: check their starts and targets"
     assert "it begins at 90 s, but the faults end at 8 s" in result["warnings"][0]
 
 
@@ -102,7 +102,9 @@ def test_a_hunt_that_loses_every_worker_is_inconclusive(monkeypatch):
     done = call("raft", "hunt", "--schedules", "5")
 
     assert done.exit_code == 3
-    assert done.stdout.startswith("INCONCLUSIVE: no run finished\n")
+    assert done.stdout.startswith(
+        "INCONCLUSIVE: no run finished: fix any errors, or allow more time\n"
+    )
 
 
 def test_a_hunt_that_loses_its_dask_scheduler_reports_the_runs_so_far(monkeypatch):
@@ -161,7 +163,7 @@ def test_maelstrom_without_a_started_fault_is_inconclusive():
     done = call("maelstrom", "-w", "unique-ids", "--bin", PAGE / "ids.py", *options, "-j", "1")
 
     assert (done.exit_code, done.stdout.splitlines()[0]) == (
-        3, "INCONCLUSIVE: none of the faults started",
+        3, "INCONCLUSIVE: none of the faults started: check their starts and targets",
     )  # fmt: skip
 
 

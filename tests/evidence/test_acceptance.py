@@ -71,7 +71,9 @@ def test_what_is_accepted_but_does_not_occur_is_pointed_out():
     judgement = judge(Coverage(), findings=[DB], acceptance=Acceptance.of([DB.id, WEB.id]))
 
     assert judgement.verdict == "held"
-    assert judgement.warnings == ("--accept down:web matches no finding or warning",)
+    assert judgement.warnings == (
+        "--accept down:web matches no finding or warning; correct or remove it",
+    )
 
 
 @pytest.mark.parametrize(
@@ -97,7 +99,9 @@ def test_a_file_has_ids_and_comments_in_any_usual_encoding(tmp_path, encoding):
 
     acceptance = Acceptance.of(files=[ACCEPT_FILE.parse(str(file))])
 
-    assert acceptance.unused([DB], []) == [f"{file}:4: down:web matches no finding or warning"]
+    assert acceptance.unused([DB], []) == [
+        f"{file}:4: down:web matches no finding or warning; correct or remove it"
+    ]
 
 
 def test_mistakes_are_named_with_their_remedy(tmp_path):

@@ -32,10 +32,18 @@ COVERAGES = st.builds(
 @pytest.mark.parametrize(
     ("coverage", "options", "reason"),
     [
-        ({}, {}, "no run finished"),
-        (Coverage(faults_listed=2), {}, "none of the faults started"),
-        (NO_FAULT.combined(NO_FAULT), {}, "none of the faults started"),
-        (Coverage(goals_listed=1), {}, "none of the goals was judged"),
+        ({}, {}, "no run finished: fix any errors, or allow more time"),
+        (
+            Coverage(faults_listed=2),
+            {},
+            "none of the faults started: check their starts and targets",
+        ),
+        (
+            NO_FAULT.combined(NO_FAULT),
+            {},
+            "none of the faults started: check their starts and targets",
+        ),
+        (Coverage(goals_listed=1), {}, "none of the goals was judged: check the names in them"),
         pytest.param(
             Coverage(idle="it hung"), {}, "it hung", marks=pytest.mark.reports("program-worked")
         ),
@@ -77,7 +85,8 @@ def test_each_of_several_scenarios_must_earn_its_pass():
 
     assert ids[0] == "missing-evidence:b:fault-started"
     assert judge(parts, acceptance=Acceptance.of(ids[:1])).headline == (
-        "INCONCLUSIVE: c: no run finished; d: none of the goals was judged"
+        "INCONCLUSIVE: c: no run finished: fix any errors, or allow more time; "
+        "d: none of the goals was judged: check the names in them"
     )
     assert judge(parts, acceptance=Acceptance.of(ids), strict=True).verdict == "held"
 

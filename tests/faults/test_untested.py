@@ -246,8 +246,14 @@ def test_a_hunt_in_a_subject_reports_the_faults_that_never_started():
     struck = Crash("@leader", start=NOW)
 
     assert hunted(struck) == Judgement("held")
-    assert hunted(struck, injects=False).reason == "none of the faults started"
-    assert hunted(Crash("a", start=At(100))).reason == "none of the faults started"
+    assert (
+        hunted(struck, injects=False).reason
+        == "none of the faults started: check their starts and targets"
+    )
+    assert (
+        hunted(Crash("a", start=At(100))).reason
+        == "none of the faults started: check their starts and targets"
+    )
     assert hunted(struck, Crash("@follower:3", start=NOW)).warnings == (
         "no fault of '@follower:3' ever started: make more runs, or longer ones",
     )

@@ -41,7 +41,9 @@ def test_one_fault_or_one_change_is_enough():
 @pytest.mark.reports("controller-worked", "fault-took-effect", "run-judged")
 def test_an_empty_campaign_says_what_it_lacks():
     assert judgement_after(plans=0).reason.startswith("no plan was run, because db did nothing")
-    assert judgement_after(started=0).reason == "none of the faults had an effect"
+    assert (
+        judgement_after(started=0).reason == "none of the faults had an effect: check their targets"
+    )
     assert judgement_after(is_judged=False).reason == (
         "none of the runs with faults was judged (the warnings say why)"
     )

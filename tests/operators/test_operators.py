@@ -166,7 +166,10 @@ def test_no_run_begins_after_the_budget() -> None:
 def test_a_limit_names_the_runs_with_two_replicas_that_it_has_prevented() -> None:
     _, result = perturbed("elect", "--fault=leaders", "--workload=db-create", "--max-time=0.001s")
 
-    assert (result["complete"], result["inconclusive"]) == (False, "no run finished")
+    assert (result["complete"], result["inconclusive"]) == (
+        False,
+        "no run finished: fix any errors, or allow more time",
+    )
     assert result["skipped"] == [
         "no time was left for these workloads: db-create with two replicas; raise --max-time"
     ]

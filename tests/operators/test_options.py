@@ -355,8 +355,8 @@ def test_strict_mode_allows_accepted_warnings_but_no_outdated_acceptance():
 
     texts = ["calls port", "port 81"]
     assert judgement(result, "crash", texts=texts).warnings == (
-        "--accept crash matches no finding or warning",
-        "--accept-warning 'port 81' matches no warning",
+        "--accept crash matches no finding or warning; correct or remove it",
+        "--accept-warning 'port 81' matches no warning; correct or remove it",
     )
     partial = attrs.evolve(result, unreached=("db-larger",))
     assert verdict(partial, "crash", texts=texts, strict=True) == "held"

@@ -239,13 +239,14 @@ def test_a_repeated_error_is_reported_once_with_its_count_and_its_first_time():
             await forgotten_task(LookupError("later"))
         return kept
 
-    heading, details, *_, last = warning_of(main, as_program=True).splitlines()
+    heading, details, *_, last, advice = warning_of(main, as_program=True).splitlines()
 
     assert heading.startswith("nobody has handled LookupError at test_background_errors.py:")
     assert heading.endswith(" in fail (shop on a)")
     assert details.startswith("    100 times, first at 0.50")
     assert details.endswith(" s with seed 7:")
     assert last == "    LookupError: first"
+    assert advice == "    Fix the cause of this error, or catch it in the program."
 
 
 def test_the_report_does_not_depend_on_the_garbage_collector():

@@ -18,8 +18,8 @@ def run(listed=1, started=1, *, took_effect=False):
 @pytest.mark.parametrize(
     ("runs", "wanted", "faults", "reason"),
     [
-        ([], 2, (), "no run finished"),
-        ([run()], 2, (), "none of the faults had an effect"),
+        ([], 2, (), "no run finished: fix any errors, or allow more time"),
+        ([run()], 2, (), "none of the faults had an effect: check their targets"),
         ([run(), run(took_effect=True)], 2, (), ""),
         ([run(0, 0), run(0, 0)], 2, (), ""),
         ([run()], 1, ("cut",), ""),

@@ -77,8 +77,10 @@ def test_an_inconclusive_report_has_its_reason_for_people_and_for_a_replay(monke
     report = report_of(LACKING)
 
     properties = dict(report.user_properties)
-    assert report.longrepr == "INCONCLUSIVE: no run finished"
-    assert properties["kactors_inconclusive"] == "no run finished"
+    assert report.longrepr == "INCONCLUSIVE: no run finished: fix any errors, or allow more time"
+    assert (
+        properties["kactors_inconclusive"] == "no run finished: fix any errors, or allow more time"
+    )
     assert json.loads(properties["kactors_verdict"]) == LACKING.as_json()
 
 
@@ -168,7 +170,11 @@ def test_missing_evidence_makes_a_test_inconclusive_even_if_it_may_fail(verdicts
 
     report = made(verdicts, "call", "failed", MissingEvidence(LACKING))
 
-    assert report.longrepr == expected.longrepr == "INCONCLUSIVE: no run finished"
+    assert (
+        report.longrepr
+        == expected.longrepr
+        == "INCONCLUSIVE: no run finished: fix any errors, or allow more time"
+    )
     assert not hasattr(expected, "wasxfail")
 
 

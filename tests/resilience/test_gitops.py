@@ -331,7 +331,10 @@ def test_a_chart_whose_helm_does_not_finish_is_not_left_out(script, tmp_path, mo
     write({"web/release.yaml": helm_release(), "web/api.yaml": Web("api").objects})
     fake_helm(tmp_path / "bin", monkeypatch, f"[ $1 = version ] && exit; {script}")
     status, result = run("web", "--event=drain", "--no-fixes")
-    assert (status, result["inconclusive"]) == (3, "no run finished")
+    assert (status, result["inconclusive"]) == (
+        3,
+        "no run finished: fix any errors, or allow more time",
+    )
     assert "`helm template` did not render" in result["warnings"][0]
 
 

@@ -106,7 +106,7 @@ def test_a_scenario_whose_only_fault_has_no_effect_is_inconclusive():
     outcome = attrs.evolve(SMALL, faults=faults).run()
     waived = Acceptance.of(["missing-evidence:small:fault-took-effect"])
 
-    assert outcome.judgement.reason == "none of the faults had an effect"
+    assert outcome.judgement.reason == "none of the faults had an effect: check their targets"
     assert attrs.evolve(outcome, acceptance=waived).verdict == "held"
 
 

@@ -221,7 +221,7 @@ def misspelt():
             "Bounce('m1') never started: its trigger When(Sent(tag='no.such.tag')) never occurred; "
             "choose another, or a fixed time"
         ),
-        "when no host was @pod:default/app=wbe; did you mean `app=web`?",
+        "no host was @pod:default/app=wbe; check its target and its start; did you mean `app=web`?",
         "never started: no running pod matched `default/app=wbe`; did you mean `app=web`?",
         "and `default/app=web`; only containers with --images send any to each other",
         "between `default/app=web` and `default/app=wbe`; did you mean `app=web`?",
@@ -248,10 +248,13 @@ def test_a_goal_that_watched_nothing_is_not_judged(misspelt):
 @pytest.mark.parametrize(
     ("changes", "reason"),
     [
-        ({"goals": [Always("kept", NoPodsDeleted("wbe"))]}, "none of the goals was judged"),
+        (
+            {"goals": [Always("kept", NoPodsDeleted("wbe"))]},
+            "none of the goals was judged: check the names in them",
+        ),
         (
             {"faults": FaultPlan((Bounce("n1", start=At(90), end=For(1)),))},
-            "none of the faults started",
+            "none of the faults started: check their starts and targets",
         ),
         (
             {"programs": [lambda: None]},

@@ -175,7 +175,9 @@ class HostRoot:
             if content and content.cache and not content.cache.startswith(b"SQLite format 3"):
                 text = (
                     f"No fault came between the writes of {self._host.name} to "
-                    f"{os.path.basename(path)}, which code in C (such as dbm or mmap) has made."
+                    f"{os.path.basename(path)}, which code in C (such as dbm or mmap) has made. "
+                    "To test faults there, run the program as an executable, as in "
+                    "`env python3 service.py`."
                 )
                 self.report(Notice("no-faults-in-c", text, host=self._host.name))
                 return

@@ -29,7 +29,8 @@ def note_open(process: Process, path: Any, mode: str) -> None:
         text = (
             f"The Python program {process.name} read a file that it had written before a power "
             "failure; the file is one of the machine, such as those in pytest's tmp_path, and "
-            "loses nothing, which can hide a missing fsync."
+            "loses nothing, which can hide a missing fsync. Let it write to a path of its host, "
+            "such as one in /var/lib."
         )
         report(Notice("not-simulated", text, feature="shared-files", of=process.name))
     if not set(mode).isdisjoint("wax+"):

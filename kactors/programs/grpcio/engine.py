@@ -45,6 +45,10 @@ _VARIABLE: Final = re.compile(
 """The environment variables that change the calls of the original core."""
 _engines: Final[WeakKeyDictionary[Process, ref[Engine]]] = WeakKeyDictionary()
 
+_USE_REAL_GRPCIO: Final = (
+    "To test it, run the program as an executable, as in `env python3 service.py`."
+)
+
 
 class Timer:
     """An action that is due at some time; setting ``action`` to None cancels it."""
@@ -88,13 +92,14 @@ class Engine:
     def warn(self, name: str, feature: str) -> None:
         """Report that the program uses a feature of gRPC that has no effect."""
         text = (
-            f"uses {feature}, which has no effect here; what it changes in grpcio was not tested."
+            f"uses {feature}, which has no effect here; what it changes in grpcio was not tested. "
+            f"{_USE_REAL_GRPCIO}"
         )
         self.process.sockets.rules.report_limit(Notice("ignored-input", text, input=name))
 
     def warn_of_missing(self, name: str, event: str, reaction: str) -> None:
         """Report an event to which grpcio would react in a way that is not simulated."""
-        text = f"{event}; grpcio {reaction}, but that is not simulated."
+        text = f"{event}; grpcio {reaction}, but that is not simulated. {_USE_REAL_GRPCIO}"
         self.process.sockets.rules.report_limit(Notice("not-simulated", text, feature=name))
 
     def wall_time(self) -> float:

@@ -151,7 +151,10 @@ class Keeper:
                 answer = b""
             self._unanswered = False
         if not answer:
-            raise ProgramError("the process kactors-keeper, which holds the hosts, was killed")
+            raise ProgramError(
+                "the process kactors-keeper, which holds the hosts, was killed: "
+                "check that this machine has enough memory, and run the test again"
+            )
         error, text = int.from_bytes(answer[:4], sys.byteorder), answer[4:].decode()
         if error:
             raise OSError(error, f"cannot {text}: {os.strerror(error)}")

@@ -78,15 +78,20 @@ class Limit(IntEnum):
 
 _SENTENCES: Final = {
     Limit.MACHINE_MEMORY: "kept growing while this machine was short of memory, and was killed or "
-    "refused more files; what it would have done next was not tested, and the run may not repeat.",
+    "refused more files; what it would have done next was not tested, and the run may not repeat. "
+    "Free some memory, or run fewer tests in parallel.",
     Limit.MAPPING_UNWATCHED: "mapped a file that kactors cannot read, so its writes to that file "
-    "survive every power failure, which can hide a missing msync.",
+    "survive every power failure, which can hide a missing msync. Make the file readable, or "
+    "configure the program not to use mmap.",
     Limit.MAPPED_WRITE_UNREFUSED: "wrote through a shared mapping to a disk or volume that was "
-    "full, read-only or lost; the write succeeded, which hides the SIGBUS that Linux would send.",
+    "full, read-only or lost; the write succeeded, which hides the SIGBUS that Linux would send. "
+    "To test these faults, configure the program not to use mmap.",
     Limit.MAPPED_READ: "had mapped a file while its disk had read errors or bit rot; reads through "
-    "a mapping escape these faults, which can hide a SIGBUS or a missing checksum.",
+    "a mapping escape these faults, which can hide a SIGBUS or a missing checksum. "
+    "To test these faults, configure the program not to use mmap.",
     Limit.AIO_FAULT: "used Linux AIO while its disk or volume was failing or full; AIO requests "
-    "never fail here, which can hide bugs in the handling of their errors.",
+    "never fail here, which can hide bugs in the handling of their errors. "
+    "To test these faults, configure the program not to use AIO.",
 }
 
 
@@ -101,18 +106,20 @@ def describe_limit(limit: Limit, host_memory: int) -> str:
     if limit == Limit.FILE_BOUND:
         return (
             f"was refused more files, or killed for mapping them, at the {_size(share.files)} of "
-            f"this machine's memory that hold the files of all programs (see {_VARIABLE}); what it "
-            "would have done with more space was not tested."
+            f"this machine's memory that hold the files of all programs; what it would have done "
+            f"with more space was not tested. To allow more, raise {_VARIABLE}."
         )
     if limit == Limit.MEMORY_BOUND and host_memory <= share.memory:
         return (
             f"was OOM-killed when it had taken all {_size(host_memory)} of its host's memory; the "
-            "evictions and failures of other programs that would come first were not tested."
+            "evictions and failures of other programs that would come first were not tested. "
+            "Give the host more memory, or limit the memory of the program."
         )
     if limit == Limit.MEMORY_BOUND:
         return (
             f"was OOM-killed at {_size(share.memory)}, the most that a program may take of this "
-            f"machine's memory (see {_VARIABLE}); what it would have done with more was not tested."
+            "machine's memory; what it would have done with more was not tested. To allow more, "
+            f"raise {_VARIABLE}."
         )
     return _SENTENCES[limit]
 

@@ -68,7 +68,7 @@ class SocketRules:
         """Warn of a socket option that has no effect."""
         text = (
             f"set the socket option {name}, which has no effect here; what it changes on Linux was "
-            "not tested."
+            "not tested. If the program depends on it, test that on a real machine."
         )
         self.report_limit(Notice("ignored-input", text, input=name))
 
@@ -133,7 +133,8 @@ class SocketRules:
         if self._host.kernel.now_ns < busy_until_ns:
             text = (
                 f"bound port {port} without SO_REUSEADDR just after closing connections on it; "
-                'there is no TIME_WAIT here, which hides Linux\'s "Address already in use".'
+                'there is no TIME_WAIT here, which hides Linux\'s "Address already in use". '
+                "Set SO_REUSEADDR before binding."
             )
             self.report_limit(Notice("not-simulated", text, feature="TIME_WAIT"))
 

@@ -70,7 +70,8 @@ def report(process: Process) -> None:
             _warn(
                 process,
                 f"A thread of {path.rpartition('/')[2]} has used the real network while a program "
-                "ran. If it works for the program, run that as in `env python3 service.py`.",
+                "ran. If the program uses that library, run the program as an executable, as in "
+                "`env python3 service.py`.",
             )
 
 
@@ -97,7 +98,11 @@ def _redirect() -> None:
     except OSError as error:
         _redirected.clear()
         for process in _alive:
-            _warn(process, f"Libraries in C may reach the real network unnoticed ({error}).")
+            _warn(
+                process,
+                f"Libraries in C may reach the real network unnoticed ({error}). If the program "
+                "uses one, run it as an executable, as in `env python3 service.py`.",
+            )
 
 
 def _redirect_calls_of(library: linking.Library) -> None:

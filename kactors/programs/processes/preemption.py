@@ -67,7 +67,10 @@ _UNINTERRUPTED: Final = frozenset(
     | {"Gate._ask"}  # it is called by a library in C, which may hold its locks
     | ({"cached_property.__get__"} if sys.version_info < (3, 12) else set())  # it has a real lock
 )
-_PROFILED: Final = "threads switch only where they wait, because a profiler is running"
+_PROFILED: Final = (
+    "threads switch only where they wait, because a profiler is running: to find races between "
+    "them, run without the profiler"
+)
 _INSTALLED: Final = (
     "several threads ran code of the installed package {package}, within which they switch only "
     "where they wait: to find its races, set `kactors_packages = {package}` in pytest's settings"

@@ -78,7 +78,10 @@ class Unhandled(NamedTuple):
     @property
     def notice(self) -> Notice:
         """The errors as a warning, or as a finding if they are failed assertions."""
-        return Notice("unhandled-error", str(self), program=self.origin.program, **self.fields)
+        text = str(self)
+        if not self.is_assertion:
+            text = f"{text.rstrip()}\n    Fix the cause of this error, or catch it in the program."
+        return Notice("unhandled-error", text, program=self.origin.program, **self.fields)
 
     def __str__(self) -> str:
         program, host, at_ns, seed = self.origin

@@ -140,7 +140,10 @@ class Simulation:
         if not task.done:
             raise DeadlockError(self.kernel.now_ns, *self._waiting())
         if isinstance(task.scope, CrashedScope):
-            raise SimulationError(f"{task!r} is awaited, but has died with its host")
+            raise SimulationError(
+                f"{task!r} is awaited, but has died with its host: await only tasks of "
+                "hosts that stay up"
+            )
         if task.failure is not None:
             raise task.failure
         return task.value

@@ -450,7 +450,10 @@ def test_each_cause_has_files_of_its_own_if_there_may_be_several(keep_going, pag
 def test_missing_evidence_reads_as_its_verdict():
     judgement = Caller().judge(Coverage(runs=0))
 
-    assert str(MissingEvidence(judgement)) == "INCONCLUSIVE: no run finished"
+    assert (
+        str(MissingEvidence(judgement))
+        == "INCONCLUSIVE: no run finished: fix any errors, or allow more time"
+    )
 
 
 def test_the_error_of_a_test_keeps_only_the_frames_outside_of_kactors():
