@@ -89,7 +89,9 @@ def test_a_time_limit_says_how_many_runs_it_left_out():
     done = call("hunt", file(QUICK_LINES), "--seeds", "0:9", "--time-limit", "0.001s")
 
     assert done.exit_code == 0
-    assert done.stdout.splitlines()[1].endswith("ended the search after 1 of 9 runs [runs-left]")
+    assert done.stdout.splitlines()[1].endswith(
+        "ended the search after 1 of 9 runs: raise the limit, or ask for fewer runs [runs-left]"
+    )
 
 
 def test_a_hunt_that_loses_every_worker_is_inconclusive(monkeypatch):
