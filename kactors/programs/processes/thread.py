@@ -309,6 +309,11 @@ class ProgramThread:
         running = swap_running(*self._running)
         sys.set_asyncgen_hooks(*self._asyncgen_hooks)
         self._greenlet.parent = getcurrent()
+        # One thread may switch to another within the same task, which is then marked already.
+        task = process.host.kernel.task
+        marked = None if task is None or task.is_in_program else task
+        if marked is not None:
+            marked.is_in_program = True
         try:
             if error is None:
                 self._innermost.switch()
@@ -317,6 +322,8 @@ class ProgramThread:
             else:
                 self._greenlet.throw(error)
         finally:
+            if marked is not None:
+                marked.is_in_program = False
             self._running = swap_running(*running)
             self._asyncgen_hooks = sys.get_asyncgen_hooks()
             sys.set_asyncgen_hooks(*hooks)

@@ -433,6 +433,9 @@ class Kernel(EventQueue):
         task = self.task or self.running()  # The call is only made in order to raise its error.
         if task.scope.cancelled:
             raise Cancelled
+        if task.is_in_program:
+            yield from _sleep_in_program(seconds)
+            return
         # The rare cases: forever, negative, NaN (for which `not >` is true) and zero.
         if seconds >= NEVER_SECONDS or not seconds > 0.0:
             if seconds >= NEVER_SECONDS:
@@ -474,6 +477,10 @@ class Kernel(EventQueue):
         task = self.running()
         if task.scope.cancelled:
             raise Cancelled
+        if task.is_in_program:
+            # With NaN as its first argument, `max` returns it, and so it is refused.
+            yield from _sleep_in_program(max(deadline - self.current_time(), 0.0))
+            return
         if not deadline < NEVER_SECONDS:  # forever, or NaN
             if deadline >= NEVER_SECONDS:
                 yield from SimWaiter(self).wait()
@@ -550,3 +557,16 @@ class Kernel(EventQueue):
     def cancelled_class(self) -> type[BaseException]:
         """Return `Cancelled`."""
         return Cancelled
+
+
+@types.coroutine
+def _sleep_in_program(seconds: float) -> Generator[Any, None, None]:
+    """Sleep in a task of a program's own asyncio loop.
+
+    That loop would take the kernel's bare ``yield`` for ``sleep(0)``, and let no time pass.
+    """
+    import asyncio  # slow, and only programs need it
+
+    if not seconds >= 0.0:
+        raise ValueError(f"a sleep takes a number of seconds from 0 on, not {seconds!r}")
+    yield from asyncio.sleep(seconds).__await__()

@@ -42,6 +42,7 @@ class Task:
     Attributes:
         send: ``send(None)`` continues the task; usually the method of its coroutine.
         stopped: whether the task cannot run, because its host is paused or has crashed.
+        is_in_program: whether it is running the code of a simulated program at this moment.
         value: the result of the task.
         failure: the exception of a root task, or of one that has ended the run.
     """
@@ -53,6 +54,7 @@ class Task:
         "entry",
         "failure",
         "host",
+        "is_in_program",
         "name",
         "owner",
         "scope",
@@ -82,6 +84,7 @@ class Task:
         self.tie_key = tie_key
         self.done = False
         self.stopped = host.paused
+        self.is_in_program = False
         self.value: Any = None
         self.failure: BaseException | None = None
         self._error: BaseException | None = None

@@ -6,6 +6,7 @@ import re
 import runpy
 import sys
 import threading  # noqa: TID251 - for the simulated threads of a test
+import time  # noqa: TID251 - the virtual clock of a test
 import warnings
 from contextlib import suppress
 from pathlib import Path
@@ -13,6 +14,7 @@ from unittest.mock import MagicMock, Mock, call
 
 import pytest
 
+from kactors import runtime
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
@@ -439,3 +441,17 @@ def test_two_delays_are_named_and_more_are_counted(count, words, monkeypatch):
     report = failure_of(test, KeyError, replay="9:").value.__notes__[-1]
 
     assert words in report.partition("Then the test failed")[0]
+
+
+@pytest.mark.parametrize(
+    "wait", [runtime.sleep, lambda seconds: runtime.sleep_until(runtime.current_time() + seconds)]
+)
+def test_a_sleep_of_the_runtime_takes_its_time_in_a_test_without_actors(wait):
+    async def nap():
+        began = time.monotonic()
+        await wait(100)
+        assert 99.9 < time.monotonic() - began < 110
+
+    simulate(seeds=2, timeout=200)(nap)()
+    with pytest.raises(KactorsError, match="has not ended within its `timeout` of 5 s"):
+        simulate(seeds=1, timeout=5)(nap)()
