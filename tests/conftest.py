@@ -198,7 +198,7 @@ def faults_may_miss() -> Generator[None, None, None]:
 
 @pytest.fixture
 def young_garbage_only(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Spare benchmarks their full collections, which take a second each in a process of pytest."""
+    """Spare benchmarks and sweeps their full collections, which take seconds under pytest."""
     collect = gc.collect
     monkeypatch.setattr(gc, "collect", lambda _generation=2: collect(1))
 

@@ -1,7 +1,11 @@
 import itertools
 from types import SimpleNamespace
 
+import pytest
+
 from tests.differential.harness import SCHEDULES, Comparison
+
+pytestmark = pytest.mark.usefixtures("young_garbage_only")
 
 
 def compare(result_of, *, name="fake", lines=("setup", "a()", "b()", "c()"), real=None, **more):

@@ -36,6 +36,7 @@ from tests.search.test_dask_workers import dask_cluster
 from tests.seeds import usually
 from tests.testing.sweeps import ledger
 
+pytestmark = pytest.mark.usefixtures("young_garbage_only")
 slow = pytest.mark.slow
 needs_tracer = pytest.mark.skipif(bool(why_no_tracer()), reason="needs Linux and a C compiler")
 
