@@ -415,6 +415,7 @@ class OpaqueTea(Tea):
         return Response(418, request.body, "application/json", headers)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"])
 def test_a_request_and_its_answer_are_not_read(method: str) -> None:
     async def story(http: Http, _api: Any) -> None:

@@ -13,6 +13,7 @@ from benchmarks.gate.judge import Gate, Result
 FILES = manifests(APPLICATIONS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("half", ["first", "second"])
 def test_every_operator_changes_an_example(half: str) -> None:
     old = {file: list(yaml.safe_load_all(file.read_text())) for file in FILES}

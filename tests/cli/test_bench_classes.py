@@ -194,6 +194,7 @@ def test_columns_with_the_same_starving_classes_share_a_remark():
     assert re.findall("Under (.*), these jobs starve", output) == ["default and bin-packing"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1])
 def test_a_class_that_starves_only_in_some_rounds_is_named_so(seed):
     # The large job needs node-0, and the small one goes to either node.

@@ -64,6 +64,7 @@ def test_the_operator_has_to_work_in_one_workload_or_after_one_change(campaign, 
     assert judgement_after(**campaign).verdict == verdict
 
 
+@pytest.mark.slow
 def test_a_resumed_campaign_has_the_ids_and_the_evidence_of_earlier_runs(tmp_path):
     warning, evidence = Notice("limit", "it was met", name="a"), Evidence("seen", "unseen", False)
     coverage = Coverage(limits=(warning,), untested={"a": warning, "b": None}, evidence=(evidence,))

@@ -64,6 +64,7 @@ def test_a_file_in_addopts_works_from_any_folder_and_with_workers(pytester, monk
     assert re.findall(r"known.txt:(\d): .* matches no", str(result.stdout)) == ["2"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("value", "words", "status"),
     [

@@ -258,6 +258,7 @@ def test_no_seed_sees_the_fixtures_of_another(run, decorator):
     assert are_as_named(run(STATE.format(decorator=decorator)).outcomes)
 
 
+@pytest.mark.slow
 def test_no_seed_sees_the_variables_of_another_and_later_tests_see_those_of_one(run, pytester):
     pytester.makepyfile(library="from unittest import mock\nnotify = mock.Mock()")
     source = """
@@ -799,6 +800,7 @@ def test_no_seed_sees_the_files_of_another_and_later_tests_see_those_of_one(run,
     assert are_as_named(run(source).outcomes)
 
 
+@pytest.mark.slow
 def test_a_change_to_a_folder_that_is_not_put_back_is_reported(run):
     source = """
         import pytest
@@ -992,6 +994,7 @@ def test_workers_and_coverage_see_what_a_real_run_shows_them(run, pytester):
     assert (lines["missing_lines"], lines["missing_branches"]) == ([9], [[8, 9]])
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("any_pytest")
 def test_the_decorator_shares_the_loop_of_fixtures_or_says_that_seeds_share_them(run):
     source = """

@@ -80,6 +80,7 @@ def test_each_cluster_has_the_settings_that_its_own_overlay_builds(read):
     assert "For Kustomization apps of clusters/prod" in warnings_of(read("apps/web.yaml"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "files",
     [
@@ -148,6 +149,7 @@ def test_a_source_that_the_cluster_lacks_still_has_the_url_of_a_chart(read, monk
         read("apps/web.yaml")
 
 
+@pytest.mark.slow
 def test_a_reference_is_a_finding_if_it_dangles_only_since_a_change(read):
     write(FLEET)
     old = read("apps/web.yaml")
@@ -323,6 +325,7 @@ def test_the_crd_that_a_cluster_builds_wins_over_the_known_one(read):
         read("apps")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("charts", [None, "../charts"])
 @pytest.mark.parametrize(("choice", "workload"), [("shop", "shop"), ("prod", "janitor")])
 def test_a_name_chooses_the_child_of_a_chart_that_has_workloads(read, charts, choice, workload):

@@ -121,6 +121,7 @@ def test_the_overrides_and_the_files_that_they_name_are_inputs(tmp_path):
     assert files_of_deployer(flux, deployer) == {*map(Path, (SHARED, OWN, "web/more.yaml"))}
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("read")
 def test_an_accepted_warning_of_ignored_overrides_is_no_error():
     write_chart("web")
@@ -128,6 +129,7 @@ def test_an_accepted_warning_of_ignored_overrides_is_no_error():
     assert run(*CHECK, "--accept=values-not-read:Application-web:overrides")[0] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("read")
 @pytest.mark.parametrize("file", ["plain/job.yaml", "web/templates/job.yaml"])
 @pytest.mark.parametrize("policy", [{}, {"argocd.argoproj.io/hook-delete-policy": "HookSucceeded"}])

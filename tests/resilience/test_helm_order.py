@@ -44,6 +44,7 @@ def take(objects):
     return take_in(objects, namespace="default", minor=37, is_chart=True)
 
 
+@pytest.mark.slow
 @needs_helm
 @pytest.mark.parametrize(
     ("hook", "condition", "events"),
@@ -107,6 +108,7 @@ def test_the_hook_of_an_upgrade_lacks_only_the_secret_of_a_new_resource():
     assert not [*_late_products(intake.release, Deployer.HELM, UPGRADE, intake.given)]
 
 
+@pytest.mark.slow
 @needs_helm
 @pytest.mark.parametrize(("holder", "name"), [("", "zonal"), ("chart", "fast"), ("dump", "fast")])
 def test_lookup_finds_a_claim_with_the_default_class_of_the_check(tmp_path, holder, name):

@@ -129,6 +129,7 @@ def with_variable(source):
     return VARIABLE, f"{VARIABLE}\n            - {{name: NEW, valueFrom: {source}}}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cause", "edits"),
     [
@@ -186,6 +187,7 @@ def test_a_change_shows_its_mistake(cause, edits):
     assert judged(new, old=new)[1] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "edits"),
     [
@@ -212,6 +214,7 @@ def test_a_plausible_dependency_is_one_line(line, edits):
     assert line in shown
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "edits",
     [
@@ -355,6 +358,7 @@ def gate(new):
     return check.run(objects_in(new))
 
 
+@pytest.mark.slow
 def test_reports_begin_with_the_new_assumptions_and_have_a_remedy():
     mail = with_variable("{secretKeyRef: {name: mail, key: a}}")
     result = gate(edited("serviceAccountName: shop", "serviceAccountName: shoop", *mail))
@@ -370,6 +374,7 @@ def test_reports_begin_with_the_new_assumptions_and_have_a_remedy():
     assert all(finding["remedy"] for finding in document["findings"])
 
 
+@pytest.mark.slow
 def test_a_workload_that_finds_no_node_any_more_is_a_mistake():
     rule = "{key: pool, operator: DoesNotExist}"
     required = f"{{nodeSelectorTerms: [{{matchExpressions: [{rule}]}}]}}"

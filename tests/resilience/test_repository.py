@@ -127,6 +127,7 @@ def checks(monkeypatch):
     return made
 
 
+@pytest.mark.slow
 def test_each_cluster_has_its_own_entry_of_an_application_and_bases_have_none():
     write_clusters()
     status, entries, _ = survey("--from=HEAD")
@@ -135,6 +136,7 @@ def test_each_cluster_has_its_own_entry_of_an_application_and_bases_have_none():
     assert {entry["status"] for entry in entries.values()} == {"unchanged"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("root", "names"),
     [
@@ -147,6 +149,7 @@ def test_a_folder_stands_for_the_applications_that_are_deployed_from_it(root, na
     assert [*survey("--from=HEAD", root=root)[1]] == names
 
 
+@pytest.mark.slow
 @pytest.mark.reports("applications-checked")
 @pytest.mark.parametrize(
     ("file", "old", "new", "names"),
@@ -194,6 +197,7 @@ def test_an_error_in_a_template_is_reported_there(text, line):
     assert (entry["file"], entry["line"]) == ("chart/templates/bad.yaml", line)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("file", ["claim.yaml", "all.yaml"])
 def test_a_deleted_object_is_reported_in_the_file_that_had_it_or_at_the_workload(file):
     files = {"web/all.yaml": Web().objects, "web/claim.yaml": CLAIM}
@@ -258,6 +262,7 @@ def test_a_deployer_with_the_name_of_a_folder_has_its_own_entry():
     assert changes() == (0, {"web@app.yaml": "without workloads"})
 
 
+@pytest.mark.slow
 def test_a_link_that_leads_to_another_file_of_a_chart_is_a_change():
     write_chart("web")
     write({"web/on.yaml": {"replicas": 2}, "web/off.yaml": {"replicas": 0}})
@@ -270,6 +275,7 @@ def test_a_link_that_leads_to_another_file_of_a_chart_is_a_change():
     assert changes() == (1, {"web": "without workloads"})
 
 
+@pytest.mark.slow
 def test_a_link_that_leads_to_another_folder_of_a_chart_is_a_change():
     write_chart("web")
     write({"web/a/web.yaml": Web().objects, "web/b/web.yaml": SETTINGS})
@@ -302,6 +308,7 @@ def test_a_file_on_which_flux_may_fail_is_a_change():
     assert changes() == (0, {"web": "without workloads"})
 
 
+@pytest.mark.slow
 def test_an_ingress_in_another_folder_is_checked_with_its_helm_release():
     backend = {"service": {"name": "web", "port": {"number": 80}}}
     ingress = resource("ConfigMap") | {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress"}
@@ -416,6 +423,7 @@ def test_a_changed_application_without_workloads_is_pointed_out():
     assert ids_of(result) == ["change-not-tested:config"]
 
 
+@pytest.mark.slow
 @pytest.mark.reports("workloads-gone")
 def test_an_application_that_loses_its_workloads_fails():
     commit({"web/all.yaml": Web().objects})
@@ -438,6 +446,7 @@ def test_a_moved_application_is_unchanged(comment):
     assert (entry["name"], entry["status"], entry["former_name"]) == ("shop", "unchanged", "web")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("values", "status"), [("# a remark", "unchanged"), ("", "checked")])
 def test_a_random_password_neither_is_a_change_nor_hides_one(values, status):
     write_chart("web")
@@ -475,6 +484,7 @@ def test_only_the_changed_application_is_checked_and_its_old_result_is_the_basel
     assert [case[0].tag for case in cases] == ["skipped", "failure", "skipped"]
 
 
+@pytest.mark.slow
 @pytest.mark.reports("old-release-not-read")
 def test_a_change_that_repairs_an_application_is_checked_like_a_new_one():
     commit({"web/kustomization.yaml": {"resources": ["al.yaml"]}, "web/all.yaml": Web().objects})
@@ -485,6 +495,7 @@ def test_a_change_that_repairs_an_application_is_checked_like_a_new_one():
     assert "kactors-" not in json.dumps(result)
 
 
+@pytest.mark.slow
 def test_a_setting_for_a_workload_applies_only_to_its_application(checks):
     write({f"{name}/all.yaml": Web(name).objects for name in ("a", "b")})
     settings = ("--assume=a.start=5s", "--max-outage=b=1m", "--max-lost=c=1%")
@@ -496,6 +507,7 @@ def test_a_setting_for_a_workload_applies_only_to_its_application(checks):
     assert [one.partition(":")[0] for one in ids_of(result)] == ["ignored-input", "unused-accept"]
 
 
+@pytest.mark.slow
 def test_an_earlier_result_replaces_the_checks_of_the_old_releases(checks):
     commit({"web/all.yaml": Web().objects})
     Path("../main.json").write_text(json.dumps(survey()[2]))
@@ -504,6 +516,7 @@ def test_an_earlier_result_replaces_the_checks_of_the_old_releases(checks):
     assert [bool(check.baseline and check.lifecycle.previous) for check, _ in checks] == [0, 1]
 
 
+@pytest.mark.slow
 def test_an_earlier_result_without_a_verdict_does_not_replace_the_old_release(checks):
     commit({"web/all.yaml": Web().objects})
     Path("../main.json").write_text(json.dumps(survey("--strict")[2]))
@@ -512,6 +525,7 @@ def test_an_earlier_result_without_a_verdict_does_not_replace_the_old_release(ch
     assert [bool(check.baseline) for check, _ in checks] == [False, False, True]
 
 
+@pytest.mark.slow
 def test_a_change_does_not_pass_if_a_run_of_the_old_release_is_lost(monkeypatch):
     commit({"web/all.yaml": Web().objects})
     replace("web/all.yaml", "web:1", "web:2")
@@ -528,6 +542,7 @@ def test_a_change_does_not_pass_if_a_run_of_the_old_release_is_lost(monkeypatch)
     assert run("web", "--from=HEAD", *QUICK)[0] == 3
 
 
+@pytest.mark.slow
 @pytest.mark.reports("applications-judged")
 def test_an_application_without_a_verdict_keeps_the_repository_from_passing():
     write({"web/all.yaml": Web().objects})
@@ -536,6 +551,7 @@ def test_an_application_without_a_verdict_keeps_the_repository_from_passing():
     assert result["inconclusive"] == "no verdict for web"
 
 
+@pytest.mark.slow
 def test_an_interrupt_keeps_the_results_and_leaves_the_rest_not_checked(monkeypatch):
     write({f"{name}/all.yaml": Web(name).objects for name in ("a", "b", "c")})
     real = Check.run
@@ -582,6 +598,7 @@ def test_a_shallow_clone_is_named_as_the_cause(monkeypatch):
     assert "This clone is shallow" in refusal("web", "--from=HEAD^")
 
 
+@pytest.mark.slow
 def test_a_single_chart_gets_the_values_file_of_the_revision(checks, monkeypatch):
     write_chart("deploy/web")
     commit({"deploy/prod.yaml": {"replicas": 3}})
@@ -635,6 +652,7 @@ def test_the_export_fills_in_large_files_and_downloaded_dependencies(tmp_path):
     assert not (export(Path(), "HEAD", tmp_path / "other").top / "web/charts").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_baseline", [False, True])
 def test_the_summary_folds_what_is_no_worse_than_the_baseline(has_baseline):
     write_chart("chart")
@@ -661,6 +679,7 @@ def test_the_summary_fits_into_a_comment_and_shows_names_as_text():
     assert "GitHub has no room for" in text
 
 
+@pytest.mark.slow
 def test_the_action_checks_a_shallow_checkout_against_the_base(tmp_path):
     steps = yaml.safe_load((Path(__file__).parents[2] / "action.yml").read_text())["runs"]["steps"]
     commit({"config/all.yaml": SETTINGS})
@@ -681,6 +700,7 @@ def test_the_action_checks_a_shallow_checkout_against_the_base(tmp_path):
     assert json.loads(Path(outputs["sarif"]).read_text())["runs"][0]["results"]
 
 
+@pytest.mark.slow
 def test_a_dependency_of_plain_manifests_that_a_change_leaves_dangling_fails():
     commit({"web/web.yaml": Web().objects, "cluster/web.yaml": flux_kustomization("web", "web")})
     write({"cluster/web.yaml": flux_kustomization("web", "web", dependsOn=[{"name": "database"}])})
@@ -689,6 +709,7 @@ def test_a_dependency_of_plain_manifests_that_a_change_leaves_dangling_fails():
     assert any("missing-object" in identifier for identifier in ids_of(result))
 
 
+@pytest.mark.slow
 def test_an_application_is_checked_if_a_change_removes_what_it_depends_on():
     commit({
         "web/web.yaml": Web().objects, "infra/settings.yaml": SETTINGS,
@@ -769,6 +790,7 @@ def test_a_misspelt_reference_fails_in_an_application_without_workloads(name, st
     assert [place["uri"] for place in places] == ["routes/all.yaml"] * status
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("user", "old", "new", "text"),
     [
@@ -793,6 +815,7 @@ def test_an_application_fails_if_a_change_takes_what_it_needs_from_another(user,
     assert "infra@cluster" in finding["remedy"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("user", "old", "files"),
     [
@@ -836,6 +859,7 @@ def test_the_own_cluster_of_argo_cd_has_an_address_and_a_name(name, status):
     assert changes()[0] == status
 
 
+@pytest.mark.slow
 def test_the_old_findings_of_a_dependent_outside_of_the_folder_are_known():
     web = Web()
     web.container["envFrom"] = [{"configMapRef": {"name": "settings"}}]
@@ -865,6 +889,7 @@ def test_the_objects_of_another_cluster_are_nothing_to_an_application():
     assert changes() == (0, {"infra@test": "without workloads"})
 
 
+@pytest.mark.slow
 def test_an_application_that_may_need_a_removed_object_and_lacks_its_chart_is_not_checked():
     source = resource("HelmRepository", "r")
     user = remote("user", values={"existingConfigMap": "settings"})
@@ -873,6 +898,7 @@ def test_an_application_that_may_need_a_removed_object_and_lacks_its_chart_is_no
     assert changes() == (3, {"infra@cluster": "without workloads", "user@cluster": "not checked"})
 
 
+@pytest.mark.slow
 def test_an_application_that_only_the_baseline_has_is_pointed_out():
     commit({"web/all.yaml": Web().objects, "config/all.yaml": SETTINGS})
     Path("../main.json").write_text(json.dumps(survey()[2]))
@@ -880,6 +906,7 @@ def test_an_application_that_only_the_baseline_has_is_pointed_out():
     assert ids_of(survey("--baseline=../main.json")[2]) == ["application-removed:web"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("user", "moved", "status"),
     [(using_settings(), SETTINGS, 0), (ingress("db", 5432), service(), 0), (mounting(), CLAIM, 1)],
@@ -892,6 +919,7 @@ def test_an_application_may_hand_an_object_without_data_to_another(user, moved, 
     assert changes("--event=helm-upgrade")[0] == status
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "status"), [("front-end", 0), ("frontend", 1)])
 def test_a_name_that_another_application_gets_in_the_same_change_is_no_typo(name, status):
     commit_cluster(app=ingress("frontend", 5432), infra=service("frontend"))
@@ -899,6 +927,7 @@ def test_a_name_that_another_application_gets_in_the_same_change_is_no_typo(name
     assert changes()[0] == status
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("user", "old", "new"),
     [
@@ -913,6 +942,7 @@ def test_a_move_fails_if_the_object_loses_a_part_that_its_old_application_needs(
     assert changes()[0] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("shift", "status"), [(0, 0), (1, 1)])
 def test_a_called_service_may_move_to_another_application_with_its_port(shift, status):
     workload, own_service, budget = Web().objects
@@ -939,6 +969,7 @@ def test_an_application_takes_its_objects_along_to_another_cluster(folder, clust
     assert changes()[0] == status
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "text"),
     [
@@ -977,6 +1008,7 @@ def test_the_data_of_a_renamed_kustomization_is_pointed_out(objects, count):
     assert (status, ids_of(result).count("application-removed:app@cluster")) == (0, count)
 
 
+@pytest.mark.slow
 @pytest.mark.reports("dependency-cycle")
 def test_a_new_cycle_of_dependencies_fails():
     def deployers(**needs):
@@ -1003,6 +1035,7 @@ def test_a_cycle_fails_that_is_closed_by_a_deployer_of_deployers():
     assert changes()[0] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("namespace", "others", "status"), [("shop", [], 1), ("shop", Web().objects, 1), ("a", [], 0)]
 )

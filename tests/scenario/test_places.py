@@ -409,6 +409,7 @@ def test_a_step_is_labelled_with_the_other_files_of_its_objects():
     ]
 
 
+@pytest.mark.slow
 def test_the_answer_and_the_explanation_name_the_file_of_a_step_but_its_summary_does_not():
     written("web.yaml", json.dumps(deployment("web", 0)))
     scenario = scenario_of(

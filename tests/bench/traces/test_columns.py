@@ -82,6 +82,7 @@ def test_an_executable_changes_no_column_of_a_policy():
     assert beside["other"]["queue"] is None
 
 
+@pytest.mark.slow
 @needs_kube_scheduler
 def test_kube_scheduler_starts_the_jobs_of_a_queue_in_the_same_order():
     both = columns(*ONE_NODE, "--policy=default", "--scheduler=kube-scheduler")
@@ -160,6 +161,7 @@ def test_a_young_pod_overtakes_only_while_the_others_back_off(tmp_path, backlog,
     assert [pod.name for pod in pods[-2:]] == order
 
 
+@pytest.mark.slow
 @needs_kube_scheduler
 @pytest.mark.parametrize("seed", range(usually(1, nightly=5)))
 def test_kube_scheduler_gives_the_same_waits_while_its_backoff_reorders_a_queue(seed):

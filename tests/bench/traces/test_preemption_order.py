@@ -42,12 +42,14 @@ def starts(folder, scheduler, rows):
     return {pod.name: round(pod.start_s) for pod in pods}
 
 
+@pytest.mark.slow
 def test_the_room_that_a_preemptor_leaves_over_goes_to_the_oldest_pod(tmp_path, scheduler):
     started = starts(tmp_path, scheduler, f"{QUEUE}urgent,100,500,3,9\n")
 
     assert (started["urgent"], started["old"], started["young"]) == (100, 100, 200)
 
 
+@pytest.mark.slow
 def test_the_binding_of_a_preemptor_lets_a_young_pod_overtake(tmp_path, scheduler):
     started = starts(tmp_path, scheduler, f"{QUEUE}urgent,100,500,4,9\n")
 
@@ -62,6 +64,7 @@ def test_from_1_35_on_the_binding_of_a_preemptor_changes_no_place(tmp_path):
     assert (started["old"], started["young"]) == (200, 300)
 
 
+@pytest.mark.slow
 def test_a_victim_returns_behind_the_pods_that_wait(tmp_path, scheduler):
     rows = "keeper,0,1000,6,9\nvictim,0,1000,2,0\nold,10,100,2,0\nurgent,100,50,2,9\n"
 
@@ -70,6 +73,7 @@ def test_a_victim_returns_behind_the_pods_that_wait(tmp_path, scheduler):
     assert (started["old"], started["victim"]) == (150, 250)
 
 
+@pytest.mark.slow
 def test_a_victim_overtakes_if_it_returns_while_the_others_are_tried(tmp_path, scheduler):
     """``urgent`` is first in the queue, so the victim is back before its binding is seen."""
     rows = "keeper,0,1000,4,9\nvictim,0,70,2,0\nearly,0,60,2,9\nurgent,5,50,4,9\nold,10,100,4,0\n"
@@ -79,6 +83,7 @@ def test_a_victim_overtakes_if_it_returns_while_the_others_are_tried(tmp_path, s
     assert (started["urgent"], started["victim"], started["old"]) == (60, 110, 180)
 
 
+@pytest.mark.slow
 def test_a_victim_returns_after_the_binding_if_no_other_pod_waits(tmp_path, scheduler):
     """With one more attempt, ``victim`` would have a longer backoff than ``young``."""
     rows = "keeper,0,1000,5,9\nfirst,0,30,1,9\nvictim,0,100,2,0\nurgent,5,26,2,9\nyoung,6,100,2,0\n"

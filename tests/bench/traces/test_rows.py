@@ -176,6 +176,7 @@ def test_units_and_decimal_commas_do_not_make_a_node_or_a_job_of_totals(tmp_path
     assert count_rows(tmp_path, PLAIN, text).left_out == {"totals": 1}
 
 
+@pytest.mark.slow
 def test_a_baseline_that_has_jobs_which_never_started_is_still_compared(tmp_path):
     jobs = [(1, AT, AT, LATER, 4, "COMPLETED"), (2, AT, LATER, LATER, 4, "CANCELLED")]
     text, baseline = table("JobID|Submit|Start|End|AllocCPUS|State", jobs, "|"), tmp_path / "b.json"

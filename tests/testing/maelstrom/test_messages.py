@@ -284,6 +284,7 @@ def test_init_needs_only_its_type_and_the_id_of_its_request(outcome_of, field):
             assert f"{field!r} is {'missing' if new == DELETED else repr(new)}" in outcome.violation
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["init", "echo"])
 @pytest.mark.parametrize("field", ["src", "dest", "body", "id", "extra"])
 def test_an_envelope_has_known_names_a_body_and_at_most_an_id(outcome_of, kind, field):
