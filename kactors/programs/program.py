@@ -51,9 +51,7 @@ from kactors.programs.processes.garbage import own_garbage
 from kactors.programs.processes.interpreter import own_variables
 from kactors.programs.processes.output import Output
 from kactors.programs.processes.process import Process, ProcessGlobals
-from kactors.programs.python_command import (
-    apply_variables,
-)
+from kactors.programs.python_command import apply_variables
 from kactors.runtime import sleep_forever
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import calling, place
@@ -309,9 +307,8 @@ class Program(Lives):
         if attempt.reason:  # the reason for which it needs a real process
             return None
         status, error = exit_status_of(process, thread.error)
-        if isinstance(
-            error, NotSimulated
-        ):  # The exit reports this refusal, so it needs no warning.
+        if isinstance(error, NotSimulated):
+            # The exit reports this refusal, so it needs no warning.
             attempt.refusals.pop(str(error), None)
         message = ""
         if isinstance(thread.error, SystemExit) and isinstance(thread.error.code, str):

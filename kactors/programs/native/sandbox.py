@@ -6,9 +6,7 @@ from typing import TYPE_CHECKING
 
 from kactors.programs.native.journal import Journal
 from kactors.programs.native.keeper import flag_word, keeper
-from kactors.programs.native.mounts import (
-    Volume,
-)
+from kactors.programs.native.mounts import Volume
 
 if TYPE_CHECKING:
     from kactors.programs.native.process import NativeProcess

@@ -32,7 +32,7 @@ def _getppid(_: "ProgramThread") -> int:
     return 1
 
 
-def _ignore_environment_change(_waiting_thread: "ProgramThread", *_arguments: Any) -> None:
+def _ignore_environment_change(_thread: "ProgramThread", *_arguments: Any) -> None:
     """Leave the real environment alone, because `os.environ` belongs to the program."""
 
 

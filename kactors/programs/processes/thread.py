@@ -94,9 +94,8 @@ def _is_ctrl_c(error: BaseException | None) -> TypeGuard[KeyboardInterrupt]:
     """Return whether an exception stems from a real signal, and not from a program's ``raise``."""
     return isinstance(error, KeyboardInterrupt) and (
         is_from_below_python(error)
-        or raising_module(error).startswith(
-            ("kactors.", "trio.")
-        )  # raised by their signal handlers
+        # The signal handlers of these two raise it from Python code.
+        or raising_module(error).startswith(("kactors.", "trio."))
         or _is_ctrl_c(error.__context__)
     )
 

@@ -5,7 +5,7 @@ Theory of operation
 
 The kernel takes the place of asyncio's or trio's loop, and implements the `Runtime` interface, with
 trio's names: *nurseries* own tasks, and *cancel scopes* cancel blocks of code. It never waits for
-real time. Every choice follows from the *seed*, so a run can be work_at_instant exactly.
+real time. Every choice follows from the *seed*, so a run can be repeated exactly.
 
 **Time** is an integer number of nanoseconds. *True time* is the kernel's own. Each simulated host
 also has a *local* clock, which a fault can make run faster or slower. Once that has happened

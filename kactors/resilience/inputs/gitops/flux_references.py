@@ -17,10 +17,7 @@ import attrs
 from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.gitops import kustomize
-from kactors.resilience.inputs.gitops.chart_sources import (
-    git_path,
-    inside,
-)
+from kactors.resilience.inputs.gitops.chart_sources import git_path, inside
 from kactors.resilience.inputs.gitops.fields import Fields, Manifest
 from kactors.resilience.inputs.gitops.repository import shortened
 from kactors.resilience.inputs.gitops.schemas import admitted
