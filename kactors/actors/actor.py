@@ -173,9 +173,10 @@ class Actor(AsyncioUser):
         """Send a one-way message without waiting; nothing tells the sender whether it arrives.
 
         The message is never sent again. It is dropped without an error if the network loses it, if
-        the actor does not exist or has no handler for it, if its mailbox is full, or if the encoded
-        message exceeds 8 MiB. Only the fault `kactors.faults.Duplicate` delivers it twice. To learn
-        that it has arrived, use `Ref.enqueue` or `request`.
+        the actor does not exist or has no handler for it, or if the encoded message exceeds 8 MiB.
+        By default it is also dropped if the mailbox is full; see `WhenFull`. Only the fault
+        `kactors.faults.Duplicate` delivers it twice. To learn that it has arrived, use
+        `Ref.enqueue` or `request`.
 
         Args:
             target: the receiver, as ``"host/name"``, an `Address` or a `Ref`.
