@@ -18,7 +18,9 @@ from kactors.api.objects import Object
 from kactors.client.config import ClientConfig
 from kactors.client.errors import ClientError
 from kactors.client.rest import Client
-from kactors.cluster.manifests import default_storage_class, ensure_exists, is_starting
+from kactors.cluster.builtin_manifests import default_storage_class
+from kactors.cluster.manifests import ensure_exists
+from kactors.cluster.readiness import is_starting
 from kactors.interpreter import classes
 from kactors.runtime import sleep
 

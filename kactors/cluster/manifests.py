@@ -1,11 +1,12 @@
-"""Applies manifests, and provides those of StorageClasses and of the Ingress controller.
+"""Applies manifests to a cluster through a client.
 
-`kactors.cluster.addon_manager` keeps the manifests of a cluster's addons applied.
+`apply` sets the fields that a manifest has and leaves the others, `kubectl_apply` also removes
+those that an earlier manifest had, and `ensure_exists` only creates a missing object. The other
+functions find the resource of a manifest, which may be a custom one.
 """
 
-import json
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Final
 
 from kactors.api.errors import AlreadyExists, NotFound, UnknownKind
 from kactors.api.meta import annotations_of, is_being_deleted, is_true, name_of, namespace_of
@@ -24,9 +25,6 @@ from kactors.client.errors import WriteOutcomeUnknown
 from kactors.client.resource_client import FieldValidation, ResourceClient
 from kactors.client.resources import MERGE_PATCH, STRATEGIC_MERGE_PATCH, GroupVersionResource
 from kactors.client.rest import Client
-from kactors.cloud.taint import is_uninitialised
-from kactors.controllers.node_lifecycle.decisions import NOT_READY, taints_of
-from kactors.node.ingress.controller import CONTROLLER, INGRESS_IMAGE, SERVICE
 from kactors.runtime import sleep
 
 DEFAULT_NAMESPACE = "default"
@@ -267,159 +265,3 @@ async def _is_served(client: Client, resource: GroupVersionResource) -> bool:
     except NotFound:
         return False
     return True
-
-
-def is_starting(node: Object) -> bool:
-    """Return whether a node has a taint of starting or unready nodes."""
-    return is_uninitialised(node) or any(taint["key"] == NOT_READY for taint in taints_of(node))
-
-
-def takes_pods(node: Object) -> bool:
-    """Return whether a node is ready, without a taint of starting nodes.
-
-    A node that has just started is ready a moment before its taint is removed. Whoever gives a
-    cluster work in between has all of it on the node that comes first.
-    """
-    return is_true(node, "Ready") and not is_starting(node)
-
-
-#: The default StorageClass of new clusters, named as those of kind and minikube.
-DEFAULT_STORAGE_CLASS: Final = "standard"
-
-
-def authentication_config_map(client_ca: str, proxy_ca: str, proxies: list[str]) -> Object:
-    """Return the ConfigMap from which extension servers learn whose certificates to trust.
-
-    Args:
-        client_ca: the authority of clients, in PEM.
-        proxy_ca: the authority of the apiservers that pass requests on.
-        proxies: the names in their certificates.
-    """
-    return {
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "metadata": {"name": "extension-apiserver-authentication", "namespace": "kube-system"},
-        "data": {
-            "client-ca-file": client_ca,
-            "requestheader-allowed-names": json.dumps(proxies),
-            "requestheader-client-ca-file": proxy_ca,
-            "requestheader-extra-headers-prefix": json.dumps(["X-Remote-Extra-"]),
-            "requestheader-group-headers": json.dumps(["X-Remote-Group"]),
-            "requestheader-uid-headers": json.dumps(["X-Remote-Uid"]),
-            "requestheader-username-headers": json.dumps(["X-Remote-User"]),
-        },
-    }
-
-
-def default_storage_class(name: str) -> Object:
-    """Return the default StorageClass.
-
-    Its volumes are created as soon as they are claimed, and need not be attached. Source:
-    kubernetes cluster/addons/storage-class/local/default.yaml.
-    """
-    return {
-        "apiVersion": "storage.k8s.io/v1",
-        "kind": "StorageClass",
-        "metadata": {
-            "name": name,
-            "annotations": {"storageclass.kubernetes.io/is-default-class": "true"},
-        },
-        "provisioner": "kactors.dev/simulated",
-        "reclaimPolicy": "Delete",
-        "volumeBindingMode": "Immediate",
-    }
-
-
-def zonal_disks(name: str = "zonal", *, default: bool = True) -> Object:
-    """Return a StorageClass like that of a cloud, to be added to a scenario's workload.
-
-    Each volume is a disk in the zone of its first pod, and can be attached to one node at a time.
-
-    Args:
-        name: the name of the StorageClass.
-        default: whether PVCs without a class use it.
-    """
-    annotations = {"storageclass.kubernetes.io/is-default-class": "true"} if default else {}
-    return {
-        "apiVersion": "storage.k8s.io/v1",
-        "kind": "StorageClass",
-        "metadata": {"name": name, "annotations": annotations},
-        "provisioner": "disk.csi.kactors.dev",
-        "reclaimPolicy": "Delete",
-        "volumeBindingMode": "WaitForFirstConsumer",
-    }
-
-
-_NAMESPACE: Final = "kube-system"
-_LABELS: Final = {"app.kubernetes.io/name": "ingress"}
-_ROLE: Final = "ingress-controller"
-_NETWORKING: Final = "networking.k8s.io"
-
-
-def cluster_role_binding(name: str, role: str, account: str, namespace: str) -> Object:
-    """Return a ClusterRoleBinding that gives a ClusterRole to a ServiceAccount."""
-    return {
-        "apiVersion": "rbac.authorization.k8s.io/v1",
-        "kind": "ClusterRoleBinding",
-        "metadata": {"name": name},
-        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role},
-        "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": namespace}],
-    }
-
-
-def ingress_manifests(replicas: int = 2) -> tuple[Object, ...]:
-    """Return the manifests of an Ingress controller, with the default IngressClass."""
-    here: Object = {"name": SERVICE, "namespace": _NAMESPACE}
-    read = ["get", "list", "watch"]
-    main: Any = {"name": "ingress", "image": f"{INGRESS_IMAGE}:1", "ports": [{"containerPort": 80}]}
-    return (
-        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": here},
-        {
-            "apiVersion": "rbac.authorization.k8s.io/v1",
-            "kind": "ClusterRole",
-            "metadata": {"name": _ROLE},
-            "rules": [
-                {"apiGroups": [""], "resources": ["services"], "verbs": read},
-                {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": read},
-                {
-                    "apiGroups": [_NETWORKING],
-                    "resources": ["ingresses", "ingressclasses"],
-                    "verbs": read,
-                },
-                {
-                    "apiGroups": [_NETWORKING],
-                    "resources": ["ingresses/status"],
-                    "verbs": ["patch", "update"],
-                },
-            ],
-        },
-        cluster_role_binding(_ROLE, _ROLE, SERVICE, _NAMESPACE),
-        {
-            "apiVersion": f"{_NETWORKING}/v1",
-            "kind": "IngressClass",
-            "metadata": {
-                "name": "kactors",
-                "annotations": {"ingressclass.kubernetes.io/is-default-class": "true"},
-            },
-            "spec": {"controller": CONTROLLER},
-        },
-        {
-            "apiVersion": "apps/v1",
-            "kind": "Deployment",
-            "metadata": {**here, "labels": _LABELS},
-            "spec": {
-                "replicas": replicas,
-                "selector": {"matchLabels": _LABELS},
-                "template": {
-                    "metadata": {"labels": _LABELS},
-                    "spec": {"serviceAccountName": SERVICE, "containers": [main]},
-                },
-            },
-        },
-        {
-            "apiVersion": "v1",
-            "kind": "Service",
-            "metadata": here,
-            "spec": {"type": "LoadBalancer", "selector": _LABELS, "ports": [{"port": 80}]},
-        },
-    )

@@ -4,15 +4,30 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from kactors.actors import RequestError, System, World
-from kactors.api.meta import name_of
-from kactors.api.objects import field
+from kactors.api.meta import is_true, name_of
+from kactors.api.objects import Object, field
 from kactors.apiserver.messages import Health
 from kactors.client.rest import Client
+from kactors.cloud.taint import is_uninitialised
 from kactors.cluster.addresses import apiservers
 from kactors.cluster.dns import COREDNS_NAME
-from kactors.cluster.manifests import takes_pods
 from kactors.cluster.topology import Topology
+from kactors.controllers.node_lifecycle.decisions import NOT_READY, taints_of
 from kactors.interpreter import classes
+
+
+def is_starting(node: Object) -> bool:
+    """Return whether a node has a taint of starting or unready nodes."""
+    return is_uninitialised(node) or any(taint["key"] == NOT_READY for taint in taints_of(node))
+
+
+def takes_pods(node: Object) -> bool:
+    """Return whether a node is ready, without a taint of starting nodes.
+
+    A node that has just started is ready a moment before its taint is removed. Pods that are
+    created in between would all be scheduled to the first node that loses the taint.
+    """
+    return is_true(node, "Ready") and not is_starting(node)
 
 
 @classes.frozen

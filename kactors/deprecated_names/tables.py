@@ -369,9 +369,19 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "client.errors": {"OutcomeUnknown": "WriteOutcomeUnknown"},
     "cluster": {"Target": "TrafficTarget", "connect": "connect_to_cluster"},
     "cluster.live.access": {"connect": "connect_to_cluster"},
-    "cluster.manifests": _moved_to(
-        "cluster.addon_manager", "ADDON_MANAGER", "AddonManager", "AddonManagerConfig"
-    ),
+    "cluster.manifests": {
+        **_moved_to("cluster.addon_manager", "ADDON_MANAGER", "AddonManager", "AddonManagerConfig"),
+        **_moved_to(
+            "cluster.builtin_manifests",
+            "DEFAULT_STORAGE_CLASS",
+            "authentication_config_map",
+            "cluster_role_binding",
+            "default_storage_class",
+            "ingress_manifests",
+            "zonal_disks",
+        ),
+        **_moved_to("cluster.readiness", "is_starting", "takes_pods"),
+    },
     "cluster.traffic": {"Outcome": "CallOutcome", "Target": "TrafficTarget"},
     "entities.store": _moved_to("entities.batches", "BatchedStore", "Batches"),
     "operators.results.findings": {"Evidence": "Circumstances"},

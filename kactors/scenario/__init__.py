@@ -6,10 +6,10 @@ Everything that a printed scenario mentions can be imported from here, so
 
 from typing import TYPE_CHECKING
 
+from kactors.cluster.builtin_manifests import zonal_disks as zonal_disks
 from kactors.cluster.custom_components import CustomPlugin as CustomPlugin
 from kactors.cluster.custom_components import CustomProgram as CustomProgram
 from kactors.cluster.custom_controllers import CustomController as CustomController
-from kactors.cluster.manifests import zonal_disks as zonal_disks
 from kactors.cluster.topology import CloudOptions as CloudOptions
 from kactors.cluster.topology import Machine as Machine
 from kactors.cluster.topology import NodePool as NodePool

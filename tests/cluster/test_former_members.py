@@ -3,7 +3,7 @@
 import pytest
 
 from kactors.api.meta import name_of, uid_of
-from kactors.cluster.manifests import ingress_manifests
+from kactors.cluster.builtin_manifests import ingress_manifests
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.cluster.traffic import TrafficTarget

@@ -3,7 +3,7 @@
 import pytest
 
 from kactors.api.objects import Object, field, replaced
-from kactors.cluster.manifests import ingress_manifests
+from kactors.cluster.builtin_manifests import ingress_manifests
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.topology import CloudOptions, Topology
 from kactors.cluster.traffic import CallOutcome, TrafficTarget

@@ -13,7 +13,7 @@ from kactors.apiserver.http.table import Rows
 from kactors.client import Client
 from kactors.client.resources import GroupVersionResource
 from kactors.cluster import SimulatedCluster, Topology
-from kactors.cluster.manifests import ingress_manifests
+from kactors.cluster.builtin_manifests import ingress_manifests
 from kactors.cluster.topology import NodePool
 from kactors.cluster.traffic import TrafficTarget
 from kactors.faults import At, For, Kill

@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from kactors.cluster.manifests import takes_pods
+from kactors.cluster.readiness import takes_pods
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from tests.seeds import usually

@@ -18,7 +18,7 @@ import pytest
 
 from kactors.api.meta import is_being_deleted, labels_of, name_of, uid_of
 from kactors.cluster import SimulatedCluster
-from kactors.cluster.manifests import default_storage_class
+from kactors.cluster.builtin_manifests import default_storage_class
 from kactors.cluster.topology import Topology
 from kactors.scenario.script import release_client
 from kactors.scenario.script.helm import HelmFailed, HelmUpgrade

@@ -23,6 +23,7 @@ import attrs
 
 from kactors.api.service_addresses import IPV6
 from kactors.apiserver.authentication.user import User, admin_user
+from kactors.cluster.builtin_manifests import DEFAULT_STORAGE_CLASS
 from kactors.cluster.live import identities
 from kactors.cluster.live.errors import DataDirectoryBroken, NoCluster
 from kactors.cluster.live.identities import kubeconfig
@@ -33,7 +34,6 @@ from kactors.cluster.live.settings import (
     LiveSettings,
     free_endpoints,
 )
-from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS
 from kactors.console.safe_output import replace_file
 from kactors.transport.ca import CA_CERTIFICATE
 

@@ -17,8 +17,8 @@ from cryptography.hazmat.primitives.asymmetric.ec import (
 from kactors.api.objects import Object
 from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.apiserver.authentication.user import admin_user
+from kactors.cluster.builtin_manifests import authentication_config_map
 from kactors.cluster.live.errors import DataDirectoryBroken
-from kactors.cluster.manifests import authentication_config_map
 from kactors.console.safe_output import replace_file
 from kactors.controllers.certificates.authority import SigningAuthority
 from kactors.transport.ca import CA_CERTIFICATE, CA_KEY, LOOPBACK, Authority, private_key_pem

@@ -13,13 +13,13 @@ from kactors.api.objects import Object, core_object, field
 from kactors.api.releases import DEFAULT_RELEASE, internal_registry, minor_of
 from kactors.api.resource import Resource
 from kactors.api.volume_binding import default_storage_class as default_class_of
-from kactors.cluster.cert_manager import GROUP, CertManager, cert_manager_definitions
-from kactors.cluster.custom_components import CustomProgram
-from kactors.cluster.manifests import (
+from kactors.cluster.builtin_manifests import (
     DEFAULT_STORAGE_CLASS,
     authentication_config_map,
     default_storage_class,
 )
+from kactors.cluster.cert_manager import GROUP, CertManager, cert_manager_definitions
+from kactors.cluster.custom_components import CustomProgram
 from kactors.controllers.certificates.authority import SigningAuthority
 from kactors.evidence.notice import Notice
 from kactors.images import Images, load_images

@@ -8,7 +8,7 @@ from typing import Final
 
 from kactors.api.meta import labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
-from kactors.cluster.manifests import cluster_role_binding
+from kactors.cluster.builtin_manifests import cluster_role_binding
 from kactors.images import Image
 from kactors.images.names import invalid_reference, without_tag
 from kactors.images.paths import inside

@@ -12,7 +12,7 @@ from kactors.api.dumps.dump import Dump, read_dump
 from kactors.api.objects import Object
 from kactors.api.patch.merge_patch import apply_merge_patch
 from kactors.api.volume_binding import default_storage_class
-from kactors.cluster.manifests import zonal_disks
+from kactors.cluster.builtin_manifests import zonal_disks
 from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.intake import Intake, InvalidObjects, with_namespace

@@ -8,7 +8,7 @@ from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
 from kactors.api.volume_binding import class_of
 from kactors.api.volume_binding import default_storage_class as default_class_of
-from kactors.cluster.manifests import default_storage_class, zonal_disks
+from kactors.cluster.builtin_manifests import default_storage_class, zonal_disks
 from kactors.console.plain_text import listed
 from kactors.controllers.persistentvolume.provisioner import provisioned_volume
 from kactors.resilience.inputs.release import is_shared, template_of

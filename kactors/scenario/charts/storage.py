@@ -16,8 +16,9 @@ from kactors.api.resource import Resource
 from kactors.api.schema.conform import conform
 from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.client.rest import Client
+from kactors.cluster.builtin_manifests import DEFAULT_STORAGE_CLASS, default_storage_class
 from kactors.cluster.dns import dns_service
-from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS, default_storage_class, located
+from kactors.cluster.manifests import located
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import OPTIONAL, NodePool, Topology
 from kactors.scenario.manifest_rendering import ChartOptions

@@ -23,7 +23,7 @@ from kactors.api.pods import is_terminal, workload_of
 from kactors.api.service_addresses import IPV4, family_of
 from kactors.cluster.custom_controllers import controller_hosts
 from kactors.cluster.detail import masters_among
-from kactors.cluster.manifests import takes_pods
+from kactors.cluster.readiness import takes_pods
 from kactors.controllers.service_endpoints import addresses_of
 from kactors.faults.fault import Fault
 from kactors.faults.when import At, For, Until

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from kactors.api.meta import uid_of
 from kactors.api.objects import field
 from kactors.api.pods import is_terminal
-from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS
+from kactors.cluster.builtin_manifests import DEFAULT_STORAGE_CLASS
 from kactors.evidence.notice import Notice
 from kactors.node.claimed_volumes import claims_of
 from kactors.node.pods.volumes import as_mounted

@@ -26,7 +26,7 @@ from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.api.requests import ApiRequest
 from kactors.api.volume_binding import default_storage_class as default_class_of
-from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS, default_storage_class
+from kactors.cluster.builtin_manifests import DEFAULT_STORAGE_CLASS, default_storage_class
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.cluster.traffic import JointTraffic, Traffic
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
