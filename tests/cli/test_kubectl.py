@@ -38,10 +38,10 @@ def test_no_cluster(tmp_path: Path, words: tuple[str, ...]) -> None:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (("get", "nothing"), "no resource that is called 'nothing'"),
+        (("get", "nothing"), "'nothing' is not a built-in resource: check the spelling"),
         (("get", "pod", "a", "-A"), "use -n instead of -A"),
         (("get", "pod", "a", "-l", "b=c"), "names or selectors, not both"),
-        (("get", "pods,nodes", "-w"), "only one kind, or one object, can be watched"),
+        (("get", "pods,nodes", "-w"), "only one kind, or one object, can be watched: run one"),
         (("delete",), "give either -f FILE or KIND NAME..."),
         (("delete", "pods"), "name the pods to delete: KIND NAME..."),
     ],

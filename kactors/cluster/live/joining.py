@@ -248,8 +248,8 @@ async def join(
             signed, _ = await _ask(host, port, known, {"secret": secret, "requests": requests})
     except (OSError, trio.TooSlowError, trio.BrokenResourceError, ValueError) as problem:
         raise JoinRefused(
-            f"cannot connect to the cluster at {host}:{port}: {problem}; check that it runs with "
-            "--address, and that no firewall blocks this port"
+            f"cannot connect to the cluster at {host}:{port}: {problem}; check that `kactors up` "
+            "runs there with --address, and that no firewall blocks this port"
         ) from problem
     data.pki.mkdir(parents=True, exist_ok=True)
     replace_file(data.pki / CA_CERTIFICATE, authority, mode=0o644)

@@ -117,7 +117,9 @@ async def snapshot_save(session: Session, *, file: Path) -> None:
     try:
         await trio.to_thread.run_sync(replace_file, file, data, PRIVATE)
     except OSError as problem:
-        raise BadArgument(f"cannot write {file}: {problem.strerror}") from problem
+        raise BadArgument(
+            f"cannot write {file}: {problem.strerror}; give a path in a writable directory"
+        ) from problem
     note_private(file)
     saved = {"file": str(file), "bytes": len(data), "revision": revision}
     session.show(saved, f"{file}: {len(data)} bytes, revision {revision}")
@@ -152,7 +154,7 @@ async def find_member(client: EtcdClient, text: str) -> Member:
         if text in (member.name, f"{member.id:x}"):
             return member
     known = ", ".join(f"{member.name} ({member.id:x})" for member in members)
-    raise Refused(f"no member has the name or ID {text!r}; the members are {known}")
+    raise Refused(f"no member has the name or ID {text!r}: give one of {known}")
 
 
 def _member_line(member: Member) -> str:

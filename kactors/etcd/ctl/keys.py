@@ -181,12 +181,12 @@ def condition(words: tuple[str, str, str, str]) -> Compare:
     target, key, sign, operand = words
     if target not in TARGETS or sign not in _OPERATORS:
         raise BadArgument(
-            f"--if {' '.join(words)}: the first word is one of {', '.join(TARGETS)}, the third "
-            f"one of {' '.join(_OPERATORS)}"
+            f"--if {' '.join(words)}: write WHAT KEY SIGN OPERAND, where WHAT is one of "
+            f"{', '.join(TARGETS)}, and SIGN is one of {' '.join(_OPERATORS)}"
         )
     subject = Subject(CompareTarget[target.upper()], key.encode())
     if target != "value" and not operand.lstrip("-").isdigit():
-        raise BadArgument(f"--if {' '.join(words)}: {target} is compared with a number")
+        raise BadArgument(f"--if {' '.join(words)}: give a whole number to compare {target} with")
     value: bytes | int = operand.encode() if target == "value" else int(operand)
     compare = getattr(subject, _OPERATORS[sign])(value)
     assert isinstance(compare, Compare), "every operator makes a comparison"

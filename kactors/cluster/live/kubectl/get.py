@@ -148,7 +148,7 @@ async def get_objects(client: Client, query: Query, words: Sequence[str]) -> boo
         raise BadName("give names or selectors, not both")
     if query.watches:
         if len(asked) != 1 or len(asked[0].names) > 1:
-            raise BadName("only one kind, or one object, can be watched")
+            raise BadName("only one kind, or one object, can be watched: run one command for each")
         if named:
             _, _, exists = await read(client, query, asked[0])
             if not exists:

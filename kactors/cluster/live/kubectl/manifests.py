@@ -20,7 +20,7 @@ from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 from kactors.cluster.live.errors import LiveClusterError
 
-_ONLY_BUILT_IN: Final = "among the built-in ones: use kubectl for custom resources"
+_UNKNOWN_KIND_ADVICE: Final = "check the spelling, or use kubectl if it is a custom resource"
 
 
 @attrs.frozen
@@ -54,7 +54,7 @@ def parse_names(words: Sequence[str]) -> tuple[ObjectArguments, ...]:
 def _parse_kind_and_name(word: str) -> ObjectArguments:
     kind, slash, name = word.partition("/")
     if not (kind and slash and name):
-        raise BadName(f"{word!r} is not KIND/NAME: give all arguments in that form, or none")
+        raise BadName(f"{word!r} is not KIND/NAME: give either KIND/NAME... or KIND NAME...")
     return ObjectArguments(_resource_named(kind), (name,))
 
 
@@ -62,7 +62,7 @@ def _resource_named(word: str) -> Resource:
     try:
         return REGISTRY.by_name(word)
     except UnknownKind as problem:
-        raise BadName(f"there is no resource that is called {word!r} {_ONLY_BUILT_IN}") from problem
+        raise BadName(f"{word!r} is not a built-in resource: {_UNKNOWN_KIND_ADVICE}") from problem
 
 
 class BadManifest(LiveClusterError, ValueError):
@@ -151,7 +151,10 @@ def _texts(source: str) -> Iterator[tuple[str, bytes | str]]:
         paths = contents.manifests
         if not paths:
             suffixes = ", *".join(MANIFEST_SUFFIXES)
-            raise BadManifest(f"{source}: there is no file *{suffixes} with manifests in there")
+            raise BadManifest(
+                f"{source}: this directory has no manifests (*{suffixes}), and subdirectories are "
+                "not read: give the files, or the directory that contains them"
+            )
     for file_path in paths:
         yield str(file_path), file_path.read_bytes()
 
@@ -162,7 +165,10 @@ def _build_manifest(location: str, document: Object, namespace: str) -> Manifest
     try:
         resource = REGISTRY.of_kind(version, kind)
     except UnknownKind as problem:
-        text = f'{location}: there is no kind "{kind}" in version "{version}" {_ONLY_BUILT_IN}'
+        text = (
+            f'{location}: there is no kind "{kind}" in version "{version}" among the built-in '
+            f"kinds: {_UNKNOWN_KIND_ADVICE}"
+        )
         raise UnknownKindInManifest(text) from problem
     if not name_of(obj):
         raise BadManifest(f"{location}: this {kind} has no metadata.name: give it one")
@@ -171,7 +177,7 @@ def _build_manifest(location: str, document: Object, namespace: str) -> Manifest
         if own_namespace and namespace and own_namespace != namespace:
             raise BadManifest(
                 f"{location}: {label_of(resource, name_of(obj))} names the namespace "
-                f'"{own_namespace}", and "{namespace}" was asked for: say one of the two'
+                f'"{own_namespace}", but "{namespace}" was requested: request the same one, or none'
             )
         obj = replaced(obj, own_namespace or namespace or "default", "metadata", "namespace")
     else:

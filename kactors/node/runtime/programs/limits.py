@@ -50,7 +50,7 @@ _REMEDIES: Final = {
     "file-capabilities": "If it runs that file, add these capabilities to its securityContext.",
     "file-owners": "Add a range for your user to /etc/subuid and /etc/subgid, and install uidmap.",
     "fsGroup": "If it writes there, set securityContext.fsGroup in the pod.",
-    "image-volume": "Give an archive of that image with --images.",
+    "image-volume": "Give an archive of that image in the same way as the other images.",
 }
 
 #: Features that are not simulated, each with the middle of its warning.

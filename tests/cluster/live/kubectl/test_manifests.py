@@ -67,7 +67,9 @@ def test_namespaces(tmp_path: Path) -> None:
     ):
         (found,) = read(tmp_path, text, asked)
         assert namespace_of(found.obj) == expected
-    with pytest.raises(BadManifest, match='names the namespace "mine", and "theirs"'):
+    with pytest.raises(
+        BadManifest, match='names the namespace "mine", but "theirs" was requested: request'
+    ):
         read(tmp_path, said, "theirs")
 
 
@@ -106,5 +108,5 @@ def test_what_is_no_object(tmp_path: Path, text: str, said: str) -> None:
 
 def test_directories_without_manifests(tmp_path: Path) -> None:
     """Are an error: nothing would happen."""
-    with pytest.raises(BadManifest, match=r"there is no file \*\.json"):
+    with pytest.raises(BadManifest, match=r"has no manifests \(\*\.json.*: give the files"):
         list(read_manifests(str(tmp_path), ""))

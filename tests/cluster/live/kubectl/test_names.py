@@ -34,7 +34,7 @@ def test_all() -> None:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (("nothing",), "no resource that is called 'nothing'"),
+        (("nothing",), "'nothing' is not a built-in resource: check the spelling"),
         (("pod/a", "b"), "'b' is not KIND/NAME"),
         (("pod/",), "'pod/' is not KIND/NAME"),
     ],
