@@ -310,7 +310,7 @@ _TRIES: Final = 60
 
 @attrs.frozen
 class PersistentRequests:
-    """Requests to the runtime that are repeated until they succeed.
+    """Requests to the runtime that are retried if they fail, up to `_TRIES` attempts in all.
 
     Attributes:
         done: called when one has been carried out.
@@ -325,7 +325,7 @@ class PersistentRequests:
         self.host.spawn(partial(self.finish, method, **fields), name=method)
 
     async def finish(self, method: str, **fields: Any) -> None:
-        """Call a method until it succeeds; a missing container or sandbox counts as success."""
+        """Call a method with retries; a missing container or sandbox counts as success."""
         for _ in range(_TRIES):
             try:
                 await self.client.call(method, seconds=NEVER_KILL, **fields)

@@ -9,9 +9,9 @@ the state always comes from its lists. A `Follower` reads them every second, and
 runtime reports an event, into a `ContainerTable`. Methods that only ask for state answer from that
 table, or from similar tables of images and usage, without waiting.
 
-Methods that stop or remove something return at once, too. `PersistentRequests` repeats their calls
-in the background until they succeed. A removed container or sandbox leaves the table immediately,
-so the kubelet never sees one that is half removed.
+Methods that stop or remove something return at once, too. `PersistentRequests` makes their calls in
+the background, and retries a failed one for about a minute. A removed container or sandbox leaves
+the table immediately, so the kubelet never sees one that is half removed.
 
 The other helpers each have one job: `Configurations` translates pods into CRI messages,
 `PodVolumes` writes their volumes to disk, `ContainerHealth` runs probes and hooks, and `CriAccess`
