@@ -62,7 +62,7 @@ class AddonManager(Actor):
     """One replica of the addon manager.
 
     Attributes:
-        created: the number of objects that this life has created.
+        created: the number of objects that it has created since its start.
     """
 
     def __init__(self, config: AddonManagerConfig) -> None:
@@ -82,7 +82,8 @@ class AddonManager(Actor):
         while True:
             try:
                 for manifest in self._config.all_manifests:
-                    self.created += await ensure_exists(self._client, manifest)
+                    if await ensure_exists(self._client, manifest):
+                        self.created += 1
                 pause = self._config.check_seconds
             except (ApiError, ClientError):
                 pause = _RETRY_SECONDS

@@ -172,9 +172,8 @@ def _write_contents(root: Path, capabilities: Mapping[str, int]) -> None:
     for folder, _, names in os.walk(root):
         folders[folder.removeprefix(str(root))] = os.lstat(folder).st_mtime_ns
         with suppress(PermissionError):
-            size += (
-                sum(os.lstat(f"{folder}/{name}").st_blocks for name in (".", *names)) * _BLOCK_BYTES
-            )
+            blocks = sum(os.lstat(f"{folder}/{name}").st_blocks for name in (".", *names))
+            size += blocks * _BLOCK_BYTES
     contents = json.dumps({"folders": folders, "capabilities": capabilities})
     # The size has a line of its own, so that adding up all images reads little.
     root.with_suffix(".contents").write_text(f"{size}\n{contents}\n", "ascii")

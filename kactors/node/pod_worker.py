@@ -201,7 +201,8 @@ class PodWorker:
     def _await_relist(self) -> None:
         """Take another turn after the next relist, and none before it."""
         if self._node.relists is not None:
-            self._not_before, self._is_woken = self._node.relists.after(current_time()), True
+            self._not_before = self._node.relists.after(current_time())
+            self._is_woken = True
 
     def _cancel_actions(self) -> None:
         """Cancel the current work, for example an image pull, because the pod is terminating."""
@@ -255,12 +256,10 @@ class PodWorker:
         # Cancelled when the pod has to end, so that a hanging pull or mount does not delay that.
         with cancel_scope() as self._actions_scope:
             pause = await self._perform_actions(pod, view, actions, ended)
-        dropped, self._actions_scope, self._refresh_scope = (
-            self._actions_scope.cancelled_caught,
-            None,
-            None,
-        )
-        if dropped or is_being_deleted(self.pod) or self._gone:
+        was_cancelled = self._actions_scope.cancelled_caught
+        self._actions_scope = None
+        self._refresh_scope = None
+        if was_cancelled or is_being_deleted(self.pod) or self._gone:
             return 0.0
         before, view = view, self._runtime_state()
         if self._node.relists is None:

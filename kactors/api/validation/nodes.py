@@ -150,7 +150,7 @@ def validate_node_status(new: Object, old: Object) -> list[FieldError]:
         if len(former) != len(blocks):
             errors.append(error)
         else:  # Kubernetes repeats the error for each CIDR that has changed.
-            errors += [error for new, old in zip(blocks, former, strict=True) if new != old]
+            errors += [error for block, other in zip(blocks, former, strict=True) if block != other]
     provider = before.get("providerID")
     if provider and after.get("providerID") != provider:
         path = "spec.providerID"

@@ -303,10 +303,10 @@ class HttpFront(Actor):
         wall_ns = self.host.clock.wall_ns
         # None unless the client wants a connection, as for exec, attach or a proxy.
         connection_options = connect_options(target, request)
+        # On such a connection, the other end chooses the media type.
+        accept = info.accept if connection_options is None else ""
         form = form_of(
-            info.accept
-            if connection_options is None
-            else "",  # the other end chooses its media type
+            accept,
             tables=has_table(target, resource),
             many=not target.name,
             protobuf=resource is None or resource.structure is None,  # not for custom resources

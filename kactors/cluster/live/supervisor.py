@@ -179,9 +179,8 @@ class Supervisor:
         """Report the health of the cluster after each change."""
         began = trio.current_time()
         ready = False
-        previous = (
-            Seen()
-        )  # the last reported health: etcd's leader, and the ready servers and nodes
+        # The last reported health: etcd's leader, and the ready API servers and nodes.
+        previous = Seen()
         # etcd still has the nodes' status from an earlier run, which must not count.
         since_ns = time.time_ns()
         async with connect_to_cluster(self._data, SUPERVISOR) as access:

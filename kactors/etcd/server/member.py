@@ -368,9 +368,10 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
             published = Member(
                 raft.member, self.config.name, (url,), (url, *self.config.client_urls)
             )
-            if stored is not None and (stored.name, stored.client_urls) == (
-                published.name,
-                published.client_urls,
+            if (
+                stored is not None
+                and stored.name == published.name
+                and stored.client_urls == published.client_urls
             ):
                 return
             leader = None if raft.leader is None else self._addresses.get(raft.leader)
