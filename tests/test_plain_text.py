@@ -7,7 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.console.plain_text import duration_pattern, listed, parse_seconds
+from kactors.console.durations import duration_pattern, parse_seconds
+from kactors.console.plain_text import listed
 
 
 def test_a_list_names_a_few_and_counts_the_rest():

@@ -12,7 +12,7 @@ from typing import Any, Final
 from kactors.api.errors import MalformedQuantity
 from kactors.api.objects import Object
 from kactors.api.quantity import parse_quantity
-from kactors.console.plain_text import DURATION_EXAMPLES, parse_seconds
+from kactors.console.durations import DURATION_EXAMPLES, parse_seconds
 
 PREFIX: Final = "behaviour.kactors.dev/"
 

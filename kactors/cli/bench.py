@@ -30,7 +30,7 @@ from kactors.cli.common.shared_options import (
     report_option,
     warn_given,
 )
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.evidence.acceptance import Acceptance
 
 #: The names of `kactors.bench.workloads.cases.CASES` and `kactors.bench.run.METERS`, which load

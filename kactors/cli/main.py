@@ -18,7 +18,7 @@ import click
 
 from kactors import __version__
 from kactors.cli.common.output import echo
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
 from kactors.evidence.verdict import EXIT_STATUS

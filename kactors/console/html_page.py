@@ -9,7 +9,7 @@ Source: Okabe and Ito, "Color Universal Design", 2008.
 from html import escape
 from typing import Final
 
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 
 BASE_STYLE: Final = """:root { color-scheme: light dark;
   --page: #fff; --ink: #1b2330; --soft: #5c6778; --rule: #dfe4ec;

@@ -1,55 +1,23 @@
-"""Safe output: files that are replaced atomically, and text that cannot control a terminal."""
+"""The files of results, which are replaced atomically, so that an interrupt loses none."""
 
 import errno
 import json
 import os
 import re
-import shlex
 import stat
-import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
 from typing import IO, Any, BinaryIO, Final, NamedTuple, TextIO
 
+from kactors.console.terminal_text import printable, say
 from kactors.system import platforms
 
 #: The permissions of a file that only its owner may read.
 PRIVATE: Final = 0o600
 #: The names of open files. They may lead to a regular file, which its opener would lose sight of.
 _DESCRIPTOR: Final = re.compile(r"/dev/std(out|err)|/(dev|proc/[^/]+)/fd/\d+")
-#: Control characters other than newline and tab, marks that reverse the direction of text, and
-#: the surrogates that undecodable bytes become.
-_CONTROL: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
-_COLOUR: Final = re.compile("\x1b\\[[0-9;]*m")
-
-
-def printable(text: str) -> str:
-    r"""Return the output of a program in a form that a terminal only displays.
-
-    Colour codes are dropped, because many programs write them into their logs. Any other control
-    character is shown as an escape.
-
-    Example:
-        >>> print(printable("\x1b[31mred\x1b[0m \x1b[2Jcleared\r\n"), end="")
-        red \x1b[2Jcleared
-    """
-    plain = _COLOUR.sub("", text).replace("\r\n", "\n")
-    return _CONTROL.sub(lambda match: ascii(match[0])[1:-1], plain)
-
-
-def shell_command(*words: object) -> str:
-    """Return a command that can be pasted into a shell; a `Path` is never taken for an option.
-
-    Example:
-        >>> print(shell_command("kactors", "run", Path("-$HOME.yaml"), "--seed", 7))
-        kactors run './-$HOME.yaml' --seed 7
-    """
-    return shlex.join(
-        f"./{word}" if isinstance(word, Path) and str(word).startswith("-") else str(word)
-        for word in words
-    )
 
 
 class NewFile(NamedTuple):
@@ -220,12 +188,6 @@ def append_line(path: Path, line: str, *, private: bool) -> None:
 def note_private(files: object) -> None:
     """Tell the user why files were written with the permissions `PRIVATE`."""
     say(f"Note: {files} may contain Secrets, and can be read only by you, the owner.")
-
-
-def say(line: str) -> None:
-    """Print a line to standard error."""
-    erase = "\r\x1b[K" if sys.stderr.isatty() else ""  # a line of progress may stand there
-    sys.stderr.write(f"{erase}{printable(line)}\n")
 
 
 class OutputFile(StringIO):

@@ -10,7 +10,7 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from kactors.console.plain_text import DURATION_EXAMPLES, parse_seconds
+from kactors.console.durations import DURATION_EXAMPLES, parse_seconds
 
 RUNNING_TEST: Final[ContextVar[Callable[[], Any]]] = ContextVar("RUNNING_TEST")
 """Returns the `kactors.testing.sweeps.caller.Caller` of the pytest test that is running."""

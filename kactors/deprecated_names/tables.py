@@ -383,6 +383,10 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         **_moved_to("cluster.readiness", "is_starting", "takes_pods"),
     },
     "cluster.traffic": {"Outcome": "CallOutcome", "Target": "TrafficTarget"},
+    "console.plain_text": _moved_to(
+        "console.durations", "DURATION_EXAMPLES", "TIME_UNITS", "duration_pattern", "parse_seconds"
+    ),
+    "console.safe_output": _moved_to("console.terminal_text", "printable", "shell_command"),
     "entities.store": _moved_to("entities.batches", "BatchedStore", "Batches"),
     "operators.results.findings": {"Evidence": "Circumstances"},
     "replication.messages": _moved_to(

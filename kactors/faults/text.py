@@ -21,7 +21,7 @@ from typing import Any
 import attrs
 import yaml
 
-from kactors.console.plain_text import DURATION_EXAMPLES, parse_seconds
+from kactors.console.durations import DURATION_EXAMPLES, parse_seconds
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice
 from kactors.faults import disk, host, message, network, pod_network, services  # noqa: F401 - fills KINDS

@@ -11,7 +11,8 @@ from typing import Any, Final
 
 import trio  # noqa: TID251 - live only
 
-from kactors.console.safe_output import replace_file, say
+from kactors.console.safe_output import replace_file
+from kactors.console.terminal_text import say
 from kactors.play.directory import PlayDirectory
 from kactors.play.errors import CannotPlay
 from kactors.play.pace import is_busy

@@ -18,12 +18,12 @@ from kactors.console.safe_output import (
     NewFile,
     note_private,
     replace_files,
-    say,
     warn_unwritten,
     warns_unwritten,
     write_baseline,
     write_text,
 )
+from kactors.console.terminal_text import say
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import WarningText
 from kactors.evidence.notice import Notice

@@ -19,7 +19,7 @@ import attrs
 import kactors.scenario
 from kactors.cluster.custom_components import CustomProgram
 from kactors.cluster.topology import Topology
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.scenario.build import build_id
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import ORIGINAL, LoadedScenario, modules_beside

@@ -5,7 +5,8 @@ from pathlib import Path
 
 import attrs
 
-from kactors.console.safe_output import NewFile, replace_files, shell_command, warns_unwritten
+from kactors.console.safe_output import NewFile, replace_files, warns_unwritten
+from kactors.console.terminal_text import shell_command
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.evidence.trace import Recorder

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 import kactors
-from kactors.console.safe_output import shell_command
+from kactors.console.terminal_text import shell_command
 from kactors.scenario.errors import BrokenFile
 from kactors.search.job_files import split_selector
 

@@ -9,7 +9,7 @@ import attrs
 
 from kactors.checking.availability import Availability, merge
 from kactors.console.plain_text import counted
-from kactors.console.safe_output import shell_command
+from kactors.console.terminal_text import shell_command
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import (

@@ -6,7 +6,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from time import monotonic  # noqa: TID251 - how long a search takes, which no run sees
 from typing import Final, TypeAlias
 
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 
 #: Takes the number of steps that were completed, and a detail to show or None.
 Advance: TypeAlias = Callable[[int, str | None], None]

@@ -11,7 +11,7 @@ from xml.etree import ElementTree as ET
 
 import attrs
 
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.evidence.verdict import Judgement, accept_line
 from kactors.search.campaign import Campaign, Result
 

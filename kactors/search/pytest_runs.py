@@ -13,7 +13,8 @@ from xml.etree import ElementTree as ET
 
 import attrs
 
-from kactors.console.safe_output import replace_file, shell_command
+from kactors.console.safe_output import replace_file
+from kactors.console.terminal_text import shell_command
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice

@@ -29,7 +29,7 @@ from typing import Any, ClassVar, Final, Self
 import attrs
 
 from kactors.console.html_page import html_page
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.errors import KactorsError
 from kactors.search.subject import Subject, violation_text
 

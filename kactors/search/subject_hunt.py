@@ -10,7 +10,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.console.plain_text import counted
-from kactors.console.safe_output import shell_command
+from kactors.console.terminal_text import shell_command
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance, Rule
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Judgement

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from kactors.console.safe_output import shell_command
+from kactors.console.terminal_text import shell_command
 from kactors.errors import KactorsError
 
 #: Certificates for clients are called so, with a number: each running client needs its own.

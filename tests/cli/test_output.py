@@ -26,10 +26,10 @@ from kactors.console.safe_output import (
     is_stdout,
     replace_file,
     replace_files,
-    shell_command,
     write_json,
     write_text,
 )
+from kactors.console.terminal_text import shell_command
 from kactors.forks.forked_process import Death, in_copy
 
 

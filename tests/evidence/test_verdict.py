@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, judge

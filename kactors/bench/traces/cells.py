@@ -11,7 +11,7 @@ from typing import Final
 from kactors.api.cron_schedule import MONTHS
 from kactors.api.names import is_qualified_name
 from kactors.bench.traces.events import GPU, SECOND
-from kactors.console.plain_text import DURATION_EXAMPLES, parse_seconds
+from kactors.console.durations import DURATION_EXAMPLES, parse_seconds
 
 KIB: Final = 2**10
 MIB: Final = 2**20

@@ -16,14 +16,8 @@ from kactors.cli.common.options import json_option
 from kactors.cli.common.output import echo
 from kactors.cli.common.scenarios import ScenarioFile, broken_files_end
 from kactors.cli.common.shared_options import warn_given
-from kactors.console.safe_output import (
-    NewFile,
-    is_stdout,
-    replace_files,
-    shell_command,
-    write_json,
-    write_text,
-)
+from kactors.console.safe_output import NewFile, is_stdout, replace_files, write_json, write_text
+from kactors.console.terminal_text import shell_command
 
 if TYPE_CHECKING:
     from kactors.scenario.reference import ReferenceEntry

@@ -48,7 +48,8 @@ from kactors.cli.common.shared_options import (
     report_option,
     warn_given,
 )
-from kactors.console.safe_output import shell_command, write_json, write_text
+from kactors.console.safe_output import write_json, write_text
+from kactors.console.terminal_text import shell_command
 from kactors.evidence.notice import Notice
 from kactors.search.limits import BUDGET_GRACE_S, Limits
 from kactors.system.signals import interrupts

@@ -17,7 +17,8 @@ from kactors.cli.common.scenarios import BROKEN
 from kactors.cli.common.searching import search_errors
 from kactors.cli.common.shared_options import refuse_given
 from kactors.cli.protocols.raft import fix_hash_seed
-from kactors.console.safe_output import printable, write_text
+from kactors.console.safe_output import write_text
+from kactors.console.terminal_text import printable
 from kactors.errors import KactorsError
 from kactors.search.replay_file import BrokenReplayFile, SavedFailure, open_saved
 

@@ -40,11 +40,11 @@ from kactors.console.safe_output import (
     PRIVATE,
     note_private,
     replace_file,
-    shell_command,
     warn_unwritten,
     write_json,
 )
 from kactors.console.search_options import RUNS
+from kactors.console.terminal_text import shell_command
 from kactors.search.delta_debugging import RUNS_MAX
 from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
 from kactors.search.replay_file import SavedFailure

@@ -13,8 +13,8 @@ from kactors.cli.common.output import echo
 from kactors.cli.common.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.cli.main import inconclusive_if_interrupted
 from kactors.console.plain_text import counted
-from kactors.console.safe_output import shell_command
 from kactors.console.search_options import MAX_TIME, RUNS
+from kactors.console.terminal_text import shell_command
 from kactors.evidence.supervision_log import quiet_supervisors
 from kactors.evidence.verdict import Coverage, judge
 

@@ -25,7 +25,8 @@ import click
 
 from kactors.cli.common.output import OutputPath, prints_text, warn_of_mixed_results
 from kactors.cli.common.protected_inputs import refuse_replaced_inputs
-from kactors.console.safe_output import HeldOutput, is_stdout, is_stream, printable
+from kactors.console.safe_output import HeldOutput, is_stdout, is_stream
+from kactors.console.terminal_text import printable
 from kactors.interpreter.source_files import is_foreign
 from kactors.search.error_locations import users_line, with_callers
 

@@ -12,7 +12,8 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
-from kactors.console.safe_output import OutputFile, is_stdout, printable, warn_unwritten
+from kactors.console.safe_output import OutputFile, is_stdout, warn_unwritten
+from kactors.console.terminal_text import printable
 
 if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final, Self
 import attrs
 
 from kactors.cli.common.output import echo
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.interpreter import classes
 from kactors.search.display import Advance, Display
 

@@ -13,7 +13,8 @@ import click
 
 from kactors.cli.common.output import echo
 from kactors.cli.common.progress import StatusLine
-from kactors.console.safe_output import printable, replace_file, warns_unwritten, write_text
+from kactors.console.safe_output import replace_file, warns_unwritten, write_text
+from kactors.console.terminal_text import printable
 from kactors.evidence.verdict import EXIT_STATUS
 from kactors.interpreter.garbage import loading_modules
 from kactors.system.signals import interrupts

@@ -40,8 +40,9 @@ from kactors.cli.common.shared_options import (
     spelling_of,
     warn_given,
 )
-from kactors.console.safe_output import printable, write_baseline, write_json, write_text
+from kactors.console.safe_output import write_baseline, write_json, write_text
 from kactors.console.search_options import JOBS, RESUME, RUNS, SEED, SearchOption
+from kactors.console.terminal_text import printable
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice

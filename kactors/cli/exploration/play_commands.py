@@ -9,7 +9,8 @@ import click
 
 from kactors.cli.common.options import DURATION, data_option, namespace_option
 from kactors.cli.common.output import echo
-from kactors.console.safe_output import PRIVATE, note_private, replace_file, shell_command
+from kactors.console.safe_output import PRIVATE, note_private, replace_file
+from kactors.console.terminal_text import shell_command
 from kactors.play.status_text import change_line, clock_of, incident_lines, line_of, speed_of
 
 #: ``data``: a folder.

@@ -14,7 +14,7 @@ import click
 from kactors.cli.common.options import data_option, kubernetes_option
 from kactors.cli.common.output import error_text
 from kactors.cluster.topology import ETCD_MEMBERS_MAX, OPTIONAL
-from kactors.console.plain_text import parse_seconds
+from kactors.console.durations import parse_seconds
 from kactors.errors import KactorsError
 from kactors.system import platforms
 

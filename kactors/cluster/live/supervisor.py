@@ -36,7 +36,8 @@ from kactors.cluster.live.events import OnEvent, Reachable, Ready, Seen, Stoppin
 from kactors.cluster.live.joining import JOIN_PORT, JoinServer, join_token
 from kactors.cluster.live.machines.machines import machines_for
 from kactors.cluster.live.settings import LiveSettings
-from kactors.console.safe_output import replace_file, shell_command
+from kactors.console.safe_output import replace_file
+from kactors.console.terminal_text import shell_command
 from kactors.storage.live_disk import LiveDisk
 from kactors.transport.endpoint import join_endpoint
 

@@ -28,7 +28,7 @@ from kactors.api.pods import is_terminal
 from kactors.api.volume_binding import attached_volume_name, attachment_name, class_of
 from kactors.client.events import NORMAL, WARNING
 from kactors.client.informer import ResourceEventHandlerFuncs
-from kactors.console.plain_text import parse_seconds
+from kactors.console.durations import parse_seconds
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.persistentvolume.controller import key_of_claim
 from kactors.controllers.persistentvolume.protection import claims_of_pod

@@ -32,7 +32,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field, replaced
 from kactors.api.volume_binding import MIGRATED_DRIVERS, SELECTED_NODE, class_of
 from kactors.client.events import NORMAL
-from kactors.console.plain_text import parse_seconds
+from kactors.console.durations import parse_seconds
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.persistentvolume.controller import PROVISIONED_BY, PROVISIONER
 from kactors.evidence.notice import Notice

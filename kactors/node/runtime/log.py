@@ -6,7 +6,7 @@ from typing import Final
 
 from kactors.api.objects import Object
 from kactors.api.times import format_time
-from kactors.console.plain_text import parse_seconds
+from kactors.console.durations import parse_seconds
 from kactors.interpreter import classes
 from kactors.node.runtime.behaviour import text_of
 from kactors.runtime.clock import NANOSECONDS

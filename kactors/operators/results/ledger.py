@@ -8,7 +8,7 @@ from typing import Any, Final
 import attrs
 import cattrs
 
-from kactors.console.safe_output import say
+from kactors.console.terminal_text import say
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
 from kactors.forks.forked_process import Death

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from kactors.console.plain_text import counted
-from kactors.console.safe_output import shell_command
+from kactors.console.terminal_text import shell_command
 from kactors.evidence.verdict import Judgement, accept_line
 from kactors.operators.results.findings import Found, Perturbation, Sighting, Tried
 from kactors.operators.runs.logs import Line

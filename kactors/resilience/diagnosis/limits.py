@@ -6,7 +6,7 @@ from math import inf
 
 import attrs
 
-from kactors.console.plain_text import parse_seconds
+from kactors.console.durations import parse_seconds
 from kactors.resilience.inputs.release import Release
 from kactors.resilience.runs.events import ALL_EVENTS
 from kactors.resilience.terms import (

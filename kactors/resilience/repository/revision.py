@@ -13,7 +13,7 @@ from typing import Final
 import attrs
 
 from kactors.api.manifest_folders import is_hidden
-from kactors.console.safe_output import say
+from kactors.console.terminal_text import say
 from kactors.errors import KactorsError
 from kactors.resilience.inputs.gitops.repository import Repository
 from kactors.resilience.repository.input_files import dependencies_in

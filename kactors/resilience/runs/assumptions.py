@@ -8,7 +8,8 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.objects import Object
-from kactors.console.plain_text import listed, parse_seconds
+from kactors.console.durations import parse_seconds
+from kactors.console.plain_text import listed
 from kactors.resilience.inputs.release import Release, Workload
 from kactors.scenario.errors import InvalidScenario
 

@@ -12,7 +12,8 @@ from kactors.api.behaviour_annotations import PREFIX, SIMULATED_WEBHOOKS
 from kactors.api.meta import annotations_of, name_of
 from kactors.api.objects import Object, core_object, deep_copy, field, put
 from kactors.cluster.dns import node_local_dns_manifests
-from kactors.console.plain_text import listed, parse_seconds
+from kactors.console.durations import parse_seconds
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.application import why_not_application
 from kactors.resilience.inputs.lifecycle import Lifecycle

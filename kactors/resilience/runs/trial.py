@@ -10,7 +10,7 @@ import attrs
 from kactors.api.meta import is_being_deleted, is_true, name_of, namespace_of, owners_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.controllers.pods import node_of
 from kactors.evidence.notice import Notice
 from kactors.faults import disk as _disk  # noqa: F401 - or each copy with a fault would load it

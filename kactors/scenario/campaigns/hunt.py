@@ -11,7 +11,7 @@ from typing import Final
 
 import attrs
 
-from kactors.console.safe_output import shell_command
+from kactors.console.terminal_text import shell_command
 from kactors.evidence.verdict import Coverage, Judgement
 from kactors.scenario.campaigns.seed_runs import further_signature, run_group, spread_seeds
 from kactors.scenario.campaigns.shrink_file import shrink_failure

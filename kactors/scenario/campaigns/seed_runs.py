@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.notice import Notice
 from kactors.scenario.detail import for_hunt, with_detail

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from kactors.api.redaction import Redactor
 from kactors.api.releases import full_version, minor_of, public_registry
-from kactors.console.safe_output import shell_command
+from kactors.console.terminal_text import shell_command
 from kactors.scenario.charts.api import RenderingApi
 from kactors.scenario.charts.loopback import KUBECONFIG, run_client
 from kactors.scenario.errors import InvalidScenario

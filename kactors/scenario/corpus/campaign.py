@@ -10,7 +10,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.console.plain_text import counted
-from kactors.console.safe_output import shell_command
+from kactors.console.terminal_text import shell_command
 from kactors.scenario.campaigns.planted_marks import with_mark
 from kactors.scenario.campaigns.shrink import RUNS_MAX
 from kactors.scenario.corpus.planted_bugs import (

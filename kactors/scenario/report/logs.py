@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from html import escape
 from typing import Final
 
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.scenario.report.axis import Axis
 from kactors.scenario.report.markup import WIDTH, heading, path, plot, row, tag, text_at
 from kactors.scenario.runner.logs import LogLine, LogTail, SourceLog

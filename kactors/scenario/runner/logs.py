@@ -19,7 +19,7 @@ from kactors.api.meta import annotations_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.redaction import Redactor
 from kactors.cluster.simulated import SimulatedCluster
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.interpreter import classes
 from kactors.node.runtime.log import ContainerLog
 from kactors.scenario.runner.ground_truth import Change, GroundTruth, Name

@@ -13,7 +13,7 @@ from typing import Any, Final, TypeAlias
 
 import attrs
 
-from kactors.console.plain_text import DURATION_EXAMPLES, duration_pattern, parse_seconds
+from kactors.console.durations import DURATION_EXAMPLES, duration_pattern, parse_seconds
 from kactors.interpreter import classes
 from kactors.scenario.errors import BrokenFile, ScenarioError
 from kactors.wire.documents import Document, resolve_plain

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any, Final
 
 from kactors.console.plain_text import counted
-from kactors.console.safe_output import shell_command
+from kactors.console.terminal_text import shell_command
 from kactors.search.failure_files import FailureFiles
 from kactors.search.planted_bugs import BugHunt, Column
 from kactors.search.run_summary import Run

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import attrs
 
-from kactors.console.safe_output import shell_command
 from kactors.console.search_options import RUNNING_TEST
+from kactors.console.terminal_text import shell_command
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice, short_digest

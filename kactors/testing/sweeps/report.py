@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 import attrs
 
 from kactors.console.html_page import BASE_STYLE, html_page
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.runtime.clock import NANOSECONDS
 from kactors.testing.sweeps.timeline import CLIENT, Event
 

@@ -9,7 +9,7 @@ import attrs
 
 from kactors.bench.traces.cells import BYTE_UNITS, is_in_bytes, resource_name
 from kactors.bench.traces.events import GPU
-from kactors.console.plain_text import TIME_UNITS
+from kactors.console.durations import TIME_UNITS
 
 TIMES: Final = ("arrival", "scheduled", "end", "finish", "duration", "wait")
 #: A table with one of these fields is not a list of nodes.

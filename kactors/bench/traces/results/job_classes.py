@@ -11,7 +11,7 @@ import attrs
 from kactors.bench.traces.events import GPU
 from kactors.bench.traces.gpu_sharing import GPU_MILLI
 from kactors.bench.traces.results.summaries import Sketch
-from kactors.console.safe_output import printable
+from kactors.console.terminal_text import printable
 from kactors.scheduler.resources import is_extended
 
 #: A class starves if it waits so many times as long as the other jobs, and at least so long.

@@ -9,7 +9,7 @@ from typing import Final, NoReturn
 import attrs
 
 from kactors.console.plain_text import listed
-from kactors.console.safe_output import shell_command
+from kactors.console.terminal_text import shell_command
 from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.gitops import argo_cd, clusters, kustomize
 from kactors.resilience.inputs.gitops.chart_sources import prepared
