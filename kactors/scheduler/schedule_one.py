@@ -182,7 +182,8 @@ class ScheduleOne:
         """Schedule the next pod as `run` does, and yield the requests to extenders.
 
         The caller makes each HTTP request, and sends the answer or an `ExtenderFailed` into the
-        generator. Nodes and pods must not change before the generator has ended.
+        generator. Nodes and pods must not change before the generator has ended. Unlike `run`, this
+        places the pods of a group one by one.
         """
         queued = self._queue.pop(now_ns)
         if queued is None:
@@ -197,6 +198,8 @@ class ScheduleOne:
             chosen = yield from self._extended.schedule(framework, state, pod, snapshot)
             return self._assume_and_finish(framework, state, queued, chosen.node, now_ns)
         except FitError as error:
+            for listener in self.on_unschedulable:
+                listener(framework, state, error)
             result = _without_post_filters(framework, error)
             if result is None:
                 try:

@@ -361,3 +361,16 @@ def test_enable_https_means_verified_tls_and_warns_where_upstream_differs(
     assert [warning in text for text in configuration_warnings(config)] == (
         [True] if warning else []
     )
+
+
+def test_listeners_hear_of_a_pod_that_an_extender_has_rejected():
+    config = SchedulerConfig.from_object({**VERSION, "extenders": [extender()]})
+    core = SchedulerCore(config, seed=1, ask=accepts(FailedNodes={"a": "no"}))
+    heard = []
+    core.cycles.on_unschedulable.append(lambda _framework, _state, error: heard.append(str(error)))
+    core.node_changed(None, node("a"), 0)
+    core.pod_changed(None, pod("p"), 0)
+
+    core.schedule_one(0)
+
+    assert heard == ["0/1 nodes are available: 1 no."]
