@@ -411,7 +411,8 @@ class Experimenter:
             if seconds - changed_s < quiet_s or seconds < experiment.least_s:
                 continue
             needed_s = _PATIENCE_S if is_last and experiment.returns and facts != before else 0
-            if waiting := next(unready_pods(view), "") * baseline.settles:
+            waiting = next(unready_pods(view), "") if baseline.settles else ""
+            if waiting:
                 is_expected = is_bad and self._has_unplaced_pod()
                 needed_s = _HOPELESS_S if is_expected else max(_PATIENCE_S, baseline.start_s)
             if seconds - changed_s >= needed_s:

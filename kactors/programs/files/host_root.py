@@ -130,7 +130,8 @@ class HostRoot:
         with suppress(OSError):
             about = os.lstat(real)
             if about.st_mtime_ns == about.st_ctime_ns:
-                os.utime(real, ns=(self.now_ns(),) * 2, follow_symlinks=False)
+                now_ns = self.now_ns()
+                os.utime(real, ns=(now_ns, now_ns), follow_symlinks=False)
 
     def adopt_changes(self) -> dict[str, None]:
         """Record what has changed in the root unobserved; return the files that have."""

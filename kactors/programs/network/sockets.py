@@ -415,7 +415,10 @@ class Socket:
             raise system_error(errno.ENOTCONN)
 
     def _events_of_shutdown(self, *, reading: bool, writing: bool) -> int:
-        return (select.POLLIN | PEER_ENDED | select.POLLHUP * writing) if reading else 0
+        if not reading:
+            return 0
+        events = select.POLLIN | PEER_ENDED
+        return events | select.POLLHUP if writing else events
 
     # -- options -------------------------------------------------------------------------
 

@@ -151,7 +151,7 @@ class LeaderRules:
             peer = self.peers.get(voter)
             if peer is None:
                 return view.last_index if voter == self._member else 0
-            return peer.acknowledged * peer.may_count
+            return peer.acknowledged if peer.may_count else 0
 
         index = view.commit_index
         if index < self._opening_index:
@@ -231,7 +231,8 @@ class LeaderRules:
             if is_voter(view, voter):
                 continue
             peer = self.peers.get(voter)
-            if accepted and (peer is None or peer.acknowledged * peer.may_count < needed):
+            acknowledged = peer.acknowledged if peer is not None and peer.may_count else 0
+            if accepted and (peer is None or acknowledged < needed):
                 text = f"promoted member {voter}, which had not acknowledged entry {needed}"
                 self._report(Rule.PROMOTES, text)
             if peer is None or not peer.is_reliable or peer.counted < view.commit_index:

@@ -62,7 +62,9 @@ class ReadRules:
 
         def round_of(voter: int) -> int:
             peer = self._peers.get(voter)
-            return _ALL_ROUNDS if peer is None else peer.round * peer.may_count
+            if peer is None:
+                return _ALL_ROUNDS
+            return peer.round if peer.may_count else 0
 
         self._confirmed = max(self._confirmed, min(agreed(view, round_of), self._round + 1))
 
