@@ -28,6 +28,11 @@ INTERNAL: Final = {
     "programs:Program": """process executable spares unnoticed assertions ended_at_start on_start
         on_exit changed_variables may_exit has_process is_stopping key provide hints limits sync
         live stop warn_of_replaced_files""",
+    "programs.files.host_files:HostFiles": """now_ns owns root content_of restore forget report real
+        shares refresh scan touch report_writes_without_points make_directory names_on_either_side
+        adopt created apply of date_changes differs claim_for_removal names collect_garbage state_of
+        adopt_changes resolve claim_tree claim date_shared limits attempts executables handover
+        shared_files readers file_of_process mirror""",
     "runtime:Clock": "__init__ local_ns true_ns_of",
     "runtime:GuestRun": "__init__ main finish",
     "runtime:Nursery": "call",

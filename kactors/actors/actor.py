@@ -47,9 +47,9 @@ EventT = TypeVar("EventT")
 class Actor(AsyncioUser):
     """A named object on a host that communicates with others by messages only.
 
-    Subclasses mark their handlers with `handles`, `serves` and `streams`. An actor accesses its
-    environment only through its host, its name, and these methods, which cannot be used in
-    ``__init__``: use `on_start`.
+    Subclasses mark their handlers with `handles`, `serves`, `serves_later` and `streams`. An actor
+    accesses its environment only through its host, its name, and these methods, which cannot be
+    used in ``__init__``: use `on_start`.
 
     An instance is one run of the actor between two restarts, which the API calls a *life*. The
     actor *fails* if a handler, a task, a timer or `on_start` raises an exception, except for a

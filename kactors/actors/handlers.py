@@ -81,7 +81,8 @@ def serves(function: FunctionT) -> FunctionT:
     An ``async`` handler is cancelled at an ``await`` when the request's deadline passes or its
     caller is cancelled. That is no failure: the actor keeps running, with whatever the handler has
     changed so far. So change state that belongs together without an ``await`` in between, or use
-    `Actor.start_soon` for work that must be completed.
+    `Actor.start_soon` for work that must be completed. ``finally`` blocks run, but an ``await`` in
+    them needs a `kactors.runtime.cancel_scope` with ``shield=True``.
 
     A `remote_error` that the handler raises is raised in the caller, and the actor keeps running.
     Any other exception makes the actor fail, and the caller gets `ActorFailedError`. That includes
@@ -111,7 +112,8 @@ def streams(function: FunctionT) -> FunctionT:
 
     ``out`` is a `StreamWriter`, and the stream ends when the handler returns. The handler has no
     deadline. It is cancelled when the reader leaves or is lost, and when the actor ends. Exceptions
-    are treated as by `serves`, and reach the reader after the events that it has received.
+    are treated as by `serves`, and reach the reader after the events that were sent before. Only
+    events that the network has lost by then are missing, because they are not sent again.
     `StreamReader` has an example.
     """
     setattr(function, _MARK, HandlerKind.STREAMS)

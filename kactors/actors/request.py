@@ -39,7 +39,7 @@ class Request(Generic[AnswerT]):
     The answer may be a message or any value that can be encoded, as in ``Request[list[int]]``.
 
     Example:
-        >>> from kactors.wire import message
+        >>> from kactors.actors import message
         >>> @message("example.pong")
         ... class Pong:
         ...     number: int

@@ -50,7 +50,7 @@ class World:
         seed: the seed from which all random decisions are derived.
         timing: the races that the seed explores: ``varied`` lets messages, bytes and threads
             interleave, and leaves timers on time; with ``stalls`` turns of the event loop take
-            time, too; ``ideal`` does neither. See docs/reference/races.md.
+            time, too; ``ideal`` does neither. See "Races and timing" in the manual.
         latency_of: the latency between two hosts.
         disk_latency: the latency of disks; by default that of solid-state disks.
         trace: keep a structured trace in ``recorder``.

@@ -169,7 +169,7 @@ class Topology:
             balancers that a cloud controller manager maintains; otherwise the cluster has no cloud
             provider.
         knobs: settings of components by name, such as ``{"etcd.tick_seconds": 0.05}``; see
-            `KNOBS`.
+            ``kactors list knobs``.
         without: components that the control plane does not run: ``kube-scheduler``,
             ``kube-controller-manager``, or both.
         controller_manager, scheduler: programs that run instead of the built-in components, each a

@@ -70,8 +70,8 @@ MEANINGS: Final[Mapping[str, str]] = {
     "misdirected-write": "A disk writes to the wrong place.",
     "bit-rot": "A member restarts, and finds damaged data on its disk.",
     "lose-disk": "A host restarts with an empty disk.",
-    "outage": "A large outage, such as that of all nodes, aimed at a step of the script.",
-    "member-fault": "A stop or, beyond the fault budget, a power loss of the quorum.",
+    "outage": "A large outage, such as that of all nodes, aimed at a step of the scenario.",
+    "member-fault": "A host's processes stop; without a budget, most masters may lose power.",
 }
 
 #: Deprecated names, which users' files and commands may still contain, with their current names.

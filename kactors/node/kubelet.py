@@ -349,7 +349,8 @@ class Kubelet(Actor):
     def _active_pods(self) -> list[Object]:
         """Return the pods that are ranked for eviction.
 
-        A terminating pod, for which `PodWorker.runs_on` is false, counts while a container runs.
+        These are the admitted pods that are not terminating (`PodWorker.runs_on`), and terminating
+        ones while a container runs.
         """
         containers = self._life.runtime.containers
         return [

@@ -87,7 +87,8 @@ class PlayServer:
         self._clients: dict[int, trio.MemorySendChannel[bytes]] = {}
         self._last_connection = 0
         self._last_progress = ""
-        # The simulated API servers derive their key from the same seed, so they accept this token.
+        # The simulated API servers derive their key from the seed of the cluster's start, which
+        # neighbouring seeds share. With the same one, they accept this token.
         self._token = TokenAuthority.from_seed(beginning_of(seed)).for_user(admin_user())
         self.worlds = Worlds(self._handle_frame)
         self._page = PageServer(self.command)

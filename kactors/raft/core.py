@@ -80,7 +80,8 @@ class Raft:
         progress: ``{member: Progress}`` while leading, this member included.
         others: the members to replicate to, while leading.
         disks_of_removed: the last known storage of each member that was removed under this
-            leader and may be added again, as ``{member: (disk, round)}``; see `Progress`.
+            leader and may be added again, as ``{member: (disk, round)}``, so that a late
+            acknowledgement from a disk that it has lost is recognized; see `Progress`.
         opening_index: the index of the empty entry with which the leader began its term.
         transferee: the member that leadership is handed to.
         lease_forfeited: this leader has told another member to campaign at once (`TimeoutNow`).

@@ -163,6 +163,10 @@ class ReplicaClient:
         raises no `kactors.actors.RequestError`. But each call is a new command: if you call this
         again after `OutcomeUnknown`, the change may be applied twice.
 
+        A client opens a *session* with the group before its first command. If no majority is up,
+        a client without a session has sent no command, and raises `ClusterUnavailable`. One with a
+        session raises `OutcomeUnknown`, because a silent replica may have received the command.
+
         If the call is cancelled, the client stops repeating the command, but cannot take it back.
         As after `OutcomeUnknown`, it is applied once or not at all, possibly later.
 

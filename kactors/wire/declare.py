@@ -52,7 +52,7 @@ def message(
         DeclarationError: the tag is taken, or a field has no wire form.
 
     Example:
-        >>> from kactors.wire import decode, encode, message
+        >>> from kactors.actors import decode, encode, message
         >>> @message("example.greet")
         ... class Greet:
         ...     whom: str
@@ -67,7 +67,8 @@ def message(
         frozen: type[T] = define(cls, frozen=True, slots=True, weakref_slot=False, kw_only=kw_only)
         registry.add(frozen, tag)
         # A base such as `Request[list[Job]]` names the type of the response. `mention` records the
-        # classes in it that have no tag, such as a dataclass `Job`, so that they are known by name.
+        # classes in it that have no tag, such as a dataclass `Job`, so that the decoder of a
+        # response finds them by their names.
         for base in vars(cls).get("__orig_bases__", ()):
             mention(base, registry.is_message)
         if shared:
@@ -93,7 +94,7 @@ def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E
             exception.
 
     Example:
-        >>> from kactors.wire import remote_error
+        >>> from kactors.actors import remote_error
         >>> @remote_error("example.not-leader")
         ... class NotLeader(Exception):
         ...     '''Only the leader accepts proposals.'''

@@ -137,7 +137,7 @@ class EtcdFront(Actor):
 
     def _record_bug(self, bug: Exception) -> None:
         self.bugs.append(bug)
-        self._log(f"a client was failed: {type(bug).__name__}: {bug}")
+        self._log(f"a client's request has met a bug: {type(bug).__name__}: {bug}")
 
 
 def _common_name_of(certificate: bytes | None) -> str:

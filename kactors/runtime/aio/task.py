@@ -71,7 +71,8 @@ class TaskState:
         notified: whether the cancellation of ``scope`` was raised in the task.
         requests: how many of the task's cancellation requests were made by scopes.
         native_when_notified: the value of `native_requests` when the cancellation of the scope was
-            last raised. If it has grown since, the scope must not catch the exception.
+            last raised. The scope catches the exception only if the value is still the same.
+            Otherwise a native request has come since, and its author must get the exception.
         deferred: a native cancellation that is still to be raised; see `defer`.
     """
 
@@ -132,14 +133,15 @@ class TaskState:
         if not self.scope.cancelled:
             self.forget_notification()
         elif self.wait is not None:
-            self.wait.give_up()
+            self.wait.give_up()  # only wakes the task, which then raises from its wait
         elif self._delivery is None and not self.task.done():
             # `Task.cancel` is never called from here. A task that runs now, or has not started,
             # would get the exception at an unknown later place, possibly outside of the scope.
             loop = self.task.get_loop()
             if self.notified:
-                # The context is empty, because a timer that is created in the context of an actor
-                # ends with that actor, and the caller may be another actor than the task's.
+                # kactors cancels the timers of an actor when that ends, and knows their actor by
+                # their context. The caller may be another actor than the task's, so this timer gets
+                # an empty context. `call_soon` below creates no timer.
                 self._delivery = loop.call_later(REPEAT_SECONDS, self._deliver, context=Context())
             else:
                 self._delivery = loop.call_soon(self._deliver)
@@ -165,8 +167,8 @@ class TaskState:
             self.requests += 1
             self._note_notified()
             if is_pending:
-                # asyncio raises one exception for both requests. The native ones must count as new,
-                # or the scope would catch that exception, and they would be lost.
+                # asyncio raises one exception for both requests. If the scope caught it, the native
+                # request would be lost. With 0, every native request counts as having come since.
                 self.native_when_notified = 0
 
     def _note_notified(self) -> None:
@@ -196,10 +198,14 @@ class TaskState:
         """
         # In an `uninterruptible` scope, several cancellations may be deferred. The first is kept.
         if self.scope.defers_native and self.has_deferred():
-            return  # the earlier request must outlast the withdrawal of this one
+            # The first one's threshold stays, so withdrawing this request does not drop the first.
+            return
         self.deferred = error
-        # The count of requests that includes the first one of this wait, without those of scopes.
-        self._deferred_threshold = min(earlier + 1, self.task.cancelling()) - self.requests
+        # The first request that came during the wait has raised the count to `earlier + 1`. The
+        # count is lower if the error is not due to a new request: one was made before the wait, or
+        # the awaited future was cancelled.
+        count_with_first = min(earlier + 1, self.task.cancelling())
+        self._deferred_threshold = count_with_first - self.requests  # only native ones count
         self.task.get_loop().call_soon(self._repeat_deferred)
 
     def has_deferred(self) -> bool:
@@ -218,7 +224,10 @@ class TaskState:
         return error
 
     def _repeat_deferred(self) -> None:
-        """Cancel the task again if its next wait is not one of the runtime, which calls `check`."""
+        """Cancel the task again, unless it has raised the deferred cancellation meanwhile.
+
+        A wait of the runtime raises it through `check`, but a wait of an asyncio library does not.
+        """
         error = self._take_deferred()
         if error is not None and not self.task.done():
             self.task.uncancel()  # it is the same request, which must be counted once

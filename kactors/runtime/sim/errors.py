@@ -40,7 +40,8 @@ class LivelockError(SimulationError):
     """Tasks wake each other endlessly while virtual time does not advance.
 
     Attributes:
-        task, predicate: the last task, and the rest of a sentence about it.
+        task: the name of the task that ran last.
+        predicate: its fault in words, to follow its name in a sentence.
         host: the name of that task's host; empty if it is unknown.
     """
 

@@ -141,8 +141,8 @@ class Simulation:
             raise DeadlockError(self.kernel.now_ns, *self._waiting())
         if isinstance(task.scope, CrashedScope):
             raise SimulationError(
-                f"{task!r} is awaited, but has died with its host: await only tasks of "
-                "hosts that stay up"
+                f"{task!r} is awaited, but has died with its host: run it on a host that "
+                "the faults leave up"
             )
         if task.failure is not None:
             raise task.failure

@@ -31,11 +31,13 @@ PROMISES: Final = ("linearizable", "durable")
 #: The default of `Store.faults`. Most are keys of `FAMILIES`. "pause" freezes a whole host, and
 #: "stop" only its processes, as SIGSTOP does.
 FAULTS: Final = ("power", "kill", "pause", "stop", "cut", "slow", "clock")
-#: Short names for groups of the faults in `VOCABULARY`, which has all faults by their names. A
-#: fault that is listed twice is chosen twice as often. A "bounce" is a power failure with a
-#: restart; "mute" and "deaf" block a member's outgoing or incoming traffic; "bridge" and "ring" are
-#: partitions whose sides overlap. Because "cut" is a family here, users write "cut-link" for the
-#: single fault of that name.
+#: Each *family* is a short name for several of the single faults in `VOCABULARY`. A fault that is
+#: listed twice is chosen twice as often. A "bounce" is a power failure with a restart, whereas a
+#: "reboot" keeps what was written without a sync. "mute" and "deaf" block a member's outgoing or
+#: incoming traffic, and "bridge" and "ring" are partitions whose sides overlap.
+#:
+#: A family hides the single fault of the same name. So "cut" in `Store.faults` means all faults of
+#: the network, and the single fault that cuts one link has the second name "cut-link".
 FAMILIES: Final[Mapping[str, tuple[str, ...]]] = {
     "power": ("bounce", "bounce-majority", "bounce-all"),
     "kill": ("reboot",),
@@ -116,6 +118,10 @@ class Store:
     * ``cas(key, expected, new)`` is optional, and returns whether it has set the key.
     * ``append(key, value)`` with ``read_list(key)``, ``transact(steps)``, and ``enqueue(value)``
       with ``dequeue()`` each add a workload. With any of them, ``read`` and ``write`` are optional.
+    * ``read_list`` returns all values of a key in their order, and ``dequeue`` returns the oldest
+      value, or None if the queue is empty.
+    * ``transact`` runs its steps as one transaction. A step is ``("append", key, value)`` or
+      ``("read", key, None)``. It returns one result for each step, which for a read is the list.
     * ``is_leader()`` is optional, and lets faults target the leader.
     * ``read_local(key)`` is optional. With it, the test checks that every member catches up.
 
@@ -123,15 +129,16 @@ class Store:
     `Refused` says that it has not, and `BrokenPromise` ends the run with a failure.
 
     Attributes:
-        members: the command of each member by the name of its host, or a list of commands.
+        members: the command of each member by the name of its host, or a list of commands, which
+            run side by side on that host.
         client: called with the name of a member; returns a client. Usually this is a class.
         promise: ``linearizable``; or ``durable``, if reads may be stale while there are faults,
             and acknowledged writes must not get lost.
         faults: the kinds of faults that it has to survive, by default `FAULTS`; choose from
             `FAMILIES` and from `kactors.faults.vocabulary.VOCABULARY`.
         start: the least number of seconds until clients begin; they also wait for a first write.
-        recovery: seconds after the last fault in which it has to answer again. The default grows
-            with the time that the store needs to fail over.
+        recovery: seconds after the last fault in which it has to answer again. If this is 30, the
+            default, it is raised for a store that is slow to fail over.
         environment: further environment variables for the members' commands.
         operations: those of `OPERATIONS` that the store has. The client needs a method for each:
             ``snapshot()``, and the others with the name of a member.
