@@ -250,6 +250,24 @@ class Actor(AsyncioUser):
                 It was not sent.
             AddressError: ``target`` is not an address. Nothing was sent.
             ValueError: ``timeout`` is negative or not a number. Nothing was sent.
+
+        Example:
+            >>> from kactors.actors import Actor, Request, World, message, serves
+            >>> @message("example.price")
+            ... class Price(Request[int]):
+            ...     item: str
+            >>> class Catalogue(Actor):
+            ...     @serves
+            ...     def price(self, request: Price) -> int:
+            ...         return {"tea": 3}[request.item]
+            >>> class Customer(Actor):
+            ...     async def on_start(self):
+            ...         print(await self.request("shop/catalogue", Price("tea"), timeout=2))
+            >>> with World() as world:
+            ...     world.add_host("shop").deploy(Catalogue, "catalogue")
+            ...     world.add_host("home").deploy(Customer, "customer")
+            ...     world.run_for(1)
+            3
         """
         if type(target) is not Address:
             target = as_address(target)

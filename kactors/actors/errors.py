@@ -67,6 +67,21 @@ class RequestError(ActorError):
 
     This is the base of all errors of `Actor.request` other than the handler's own and invalid
     arguments.
+
+    The cancellation of the caller is not a `RequestError`, so ``except RequestError`` does not
+    catch it.
+
+    Example:
+        >>> from kactors.actors import Inspect, RequestError, World
+        >>> async def ask(system, address):
+        ...     try:
+        ...         await system.ref(address).request(Inspect())
+        ...     except RequestError as error:
+        ...         return type(error).__name__
+        >>> with World() as world:
+        ...     host = world.add_host("a")
+        ...     world.call("a", ask, "a/nobody"), world.call("a", ask, "nowhere/nobody")
+        ('NoSuchActorError', 'DeadlineExceededError')
     """
 
 

@@ -66,6 +66,23 @@ def handles(function: FunctionT) -> FunctionT:
 
     Nobody waits for an answer, so any exception makes the actor fail, even a `remote_error`. The
     message is not handled again after the restart.
+
+    Example:
+        >>> from kactors.actors import Actor, World, handles, message
+        >>> @message("example.note")
+        ... class Note:
+        ...     text: str
+        >>> class Printer(Actor):
+        ...     @handles
+        ...     def note(self, note: Note) -> None:
+        ...         print(note.text)
+        >>> async def send_note(system):
+        ...     system.ref("a/printer").send(Note("hello"))
+        >>> with World() as world:
+        ...     world.add_host("a").deploy(Printer, "printer")
+        ...     world.call("a", send_note)
+        ...     world.run_for(1)
+        hello
     """
     setattr(function, _MARK, HandlerKind.HANDLES)
     return function
@@ -90,6 +107,20 @@ def serves(function: FunctionT) -> FunctionT:
     the `kactors.runtime.TooSlowError` of a timeout.
 
     A method of the wrong form is reported by a `HandlerError`, at the latest when the actor starts.
+
+    Example:
+        >>> from kactors.actors import Actor, Request, World, message, serves
+        >>> @message("example.square")
+        ... class Square(Request[int]):
+        ...     number: int
+        >>> class Calculator(Actor):
+        ...     @serves
+        ...     def square(self, request: Square) -> int:
+        ...         return request.number**2
+        >>> with World() as world:
+        ...     world.add_host("a").deploy(Calculator, "calculator")
+        ...     world.call("a", lambda system: system.ref("a/calculator").request(Square(7)))
+        49
     """
     setattr(function, _MARK, HandlerKind.SERVES)
     return function

@@ -241,6 +241,16 @@ class LiveWorld:
         Raises:
             ValueError: another host has this name.
             PolicyError: ``disk`` is a path.
+
+        Example:
+            >>> import asyncio
+            >>> from kactors.actors import LiveWorld
+            >>> async def main():
+            ...     async with LiveWorld() as world:
+            ...         host = world.add_host("a", zone="east")
+            ...         return list(world.hosts), host.machine.up
+            >>> asyncio.run(main())
+            (['a'], True)
         """
         if isinstance(disk, str | PathLike):
             raise PolicyError(f"disk is a path: give kactors.replication.LiveDisk({str(disk)!r})")
@@ -280,6 +290,18 @@ class LiveWorld:
 
         Raises:
             KeyError: there is no such host.
+
+        Example:
+            >>> import asyncio
+            >>> from kactors.actors import LiveWorld
+            >>> async def greet(system, whom):
+            ...     return f"{system.host.name} greets {whom}"
+            >>> async def main():
+            ...     async with LiveWorld() as world:
+            ...         world.add_host("a")
+            ...         return await world.call("a", greet, "b")
+            >>> asyncio.run(main())
+            'a greets b'
         """
         live_host = self.hosts[host]
         system = live_host.system

@@ -115,6 +115,16 @@ class System:
         on_shutdown: called when a shutdown begins, with the hosts that stop together.
         unfinished: the number of pieces of background work that a shutdown waits for.
         has_ended: whether the system has stopped for good, as opposed to not having begun.
+
+    Example:
+        >>> from kactors.actors import Actor, World
+        >>> async def actor_names(system):
+        ...     return [name for name in system.cells if name != system.address.name]
+        >>> with World() as world:
+        ...     world.add_host("a").deploy(Actor, "db")
+        ...     world.run_for(1)
+        ...     world.call("a", actor_names)
+        ['db']
     """
 
     def __init__(
@@ -424,6 +434,12 @@ class System:
 
         Raises:
             AddressError: the text is not an address.
+
+        Example:
+            >>> from kactors.actors import World
+            >>> with World() as world:
+            ...     world.add_host("a").system.ref("b/counter").target
+            Address(host='b', name='counter')
         """
         if type(target) is not Address:
             target = as_address(target)

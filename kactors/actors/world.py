@@ -159,6 +159,13 @@ class World:
 
         Raises:
             ValueError: another host has one of these names.
+
+        Example:
+            >>> from kactors.actors import World
+            >>> with World() as world:
+            ...     host = world.add_host("db", aliases=["db.internal"])
+            ...     world.host_name("db.internal"), host.machine.up
+            ('db', True)
         """
         tcp = self.network.tcp
         aliases = (aliases,) if isinstance(aliases, str) else aliases
@@ -375,6 +382,22 @@ class World:
         Raises:
             AssertionError: an assertion in an actor has failed.
             LivelockError, NeverAwaitsError: a task keeps virtual time from passing.
+
+        Example:
+            >>> from kactors.actors import Actor, World
+            >>> from kactors.runtime import sleep
+            >>> class Alarm(Actor):
+            ...     async def on_start(self):
+            ...         await sleep(90)
+            ...         print("ring")
+            >>> with World() as world:
+            ...     world.add_host("a").deploy(Alarm, "alarm")
+            ...     for minute in (1, 2):
+            ...         print("minute", minute)
+            ...         world.run_for(60)
+            minute 1
+            minute 2
+            ring
         """
         with probing(self.probes):
             self.simulation.run_for(seconds)
@@ -427,6 +450,17 @@ class World:
             SimulationError: the host has crashed while the function ran.
             AssertionError: an assertion in an actor has failed, or the host is down.
             LivelockError, NeverAwaitsError: a task keeps virtual time from passing.
+
+        Example:
+            >>> from kactors.actors import World
+            >>> from kactors.runtime import sleep
+            >>> async def greet(system, whom):
+            ...     await sleep(60)
+            ...     return f"{system.host.name} greets {whom}"
+            >>> with World() as world:
+            ...     host = world.add_host("a")
+            ...     world.call("a", greet, "b"), round(world.time)
+            ('a greets b', 60)
         """
         world_host = self._host(host)
         with probing(self.probes), self._waiting():

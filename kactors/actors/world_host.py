@@ -164,6 +164,21 @@ class WorldHost:
 
         Raises:
             NameTakenError: another actor of this host has the name.
+
+        Example:
+            >>> from kactors.actors import Actor, World
+            >>> class Greeter(Actor):
+            ...     async def on_start(self):
+            ...         print(self.address, "has started")
+            >>> with World() as world:
+            ...     host = world.add_host("a")
+            ...     host.deploy(Greeter, "greeter")
+            ...     world.run_for(1)
+            ...     host.machine.crash()
+            ...     host.machine.restart()
+            ...     world.run_for(1)
+            a/greeter has started
+            a/greeter has started
         """
         if self.machine.up and self.system.running:
             self.system.start(factory, name, policy=policy)
@@ -247,6 +262,20 @@ class WorldHost:
 
         Raises:
             ProgramError: the host is not simulated, or the command line names no program.
+
+        Example:
+            >>> import asyncio
+            >>> from kactors.actors import World
+            >>> reports = []
+            >>> async def report_hourly():
+            ...     while True:
+            ...         await asyncio.sleep(3600)
+            ...         reports.append("alive")
+            >>> with World() as world:
+            ...     program = world.add_host("a").run_program(report_hourly)
+            ...     world.run_for(2.5 * 3600)
+            >>> reports
+            ['alive', 'alive']
         """
         return run_program(self, program, **options)
 

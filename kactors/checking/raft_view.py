@@ -12,7 +12,15 @@ import attrs
 
 
 class Role(StrEnum):
-    """The roles of a Raft member; a pre-candidate counts as a candidate."""
+    """The roles of a Raft member; a pre-candidate counts as a candidate.
+
+    An adapter reports it in its `MemberView`. Each role is also a string.
+
+    Example:
+        >>> from kactors.testing.raft import Role
+        >>> Role("leader") is Role.LEADER, Role.LEADER == "leader"
+        (True, True)
+    """
 
     FOLLOWER = "follower"
     CANDIDATE = "candidate"

@@ -74,12 +74,21 @@ class Client:
     def resource(self, resource: GroupVersionResource | str) -> ResourceClient:
         """Return the client of one resource.
 
+        Nothing is sent, so this does not check that the apiservers serve the resource.
+
         Args:
             resource: the plural name, such as ``pods``, with the group if the name is ambiguous
                 (``events.events.k8s.io``); or group, version and name.
 
         Raises:
             UnknownKind: no built-in or registered resource has this name.
+
+        Example:
+            >>> from kactors.cluster import SimulatedCluster, Topology
+            >>> with SimulatedCluster(Topology.of(masters=1, nodes=0)) as cluster:
+            ...     deployments = cluster.client().resource("deployments")
+            >>> deployments.resource.group, deployments.resource.version
+            ('apps', 'v1')
         """
         gvr = find_resource(resource) if isinstance(resource, str) else resource
         client = self._resources.get(gvr)

@@ -157,6 +157,9 @@ def _to_ip_families(families: Iterable[str]) -> tuple[str, ...]:
 class Topology:
     """The description of a cluster: its control plane nodes, worker nodes, zones and settings.
 
+    It is an immutable value, and starts nothing: pass it to a `kactors.scenario.Scenario` or to a
+    `SimulatedCluster`.
+
     Attributes:
         kubernetes: the release, from ``"1.16"`` on, whose groups and versions the API serves; the
             newest by default. The last two releases also have their own fields and behaviour.
@@ -191,6 +194,12 @@ class Topology:
 
     Raises:
         InvalidTopology: the topology is contradictory.
+
+    Example:
+        >>> from kactors.cluster import NodePool, Topology
+        >>> topology = Topology(masters=3, pools=(NodePool(count=4),), zones=("east", "west"))
+        >>> topology.hosts_in("east")
+        ('m1', 'm3', 'n1', 'n3')
     """
 
     masters: int = 3
@@ -287,7 +296,19 @@ class Topology:
 
     @classmethod
     def of(cls, masters: int = 3, nodes: int = 10, **more: Any) -> "Topology":
-        """Return a topology with identical nodes; 0 nodes for a control plane alone."""
+        """Return a topology with identical nodes; 0 nodes for a control plane alone.
+
+        Further keyword arguments are fields of `Topology`, such as ``zones``.
+
+        Raises:
+            InvalidTopology: a number is out of range, or the topology is contradictory.
+
+        Example:
+            >>> from kactors.cluster import Topology
+            >>> topology = Topology.of(masters=1, nodes=2)
+            >>> topology.master_names, topology.node_names
+            (('m1',), ('n1', 'n2'))
+        """
         pools = (NodePool(count=nodes),) if nodes else ()
         return cls(masters=masters, pools=pools, **more)
 

@@ -169,6 +169,26 @@ class Bounce(HostFault):
     """A host loses power and starts again when the fault ends.
 
     Finds acknowledged data that was never synced.
+
+    The host's tasks end at once, and its actors lose their state. Writes that were not synced may
+    be lost. When the fault ends, the deployed actors and programs start again.
+
+    Raises:
+        InvalidFaultError: ``host`` is not one name, or the fault has neither ``end`` nor
+            ``forever=True``.
+
+    Example:
+        >>> from kactors.actors import Actor, World
+        >>> from kactors.faults import At, Bounce, For
+        >>> class Database(Actor):
+        ...     async def on_start(self):
+        ...         print("started at", round(world.time))
+        >>> with World() as world:
+        ...     world.add_host("a").deploy(Database, "db")
+        ...     injector = world.inject(Bounce("a", start=At(5), end=For(10)))
+        ...     world.run_for(20)
+        started at 0
+        started at 15
     """
 
     stops_host: ClassVar[bool] = True

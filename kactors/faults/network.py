@@ -88,6 +88,28 @@ class Cut(LinkFault):
 
     Tests failure detection: which hosts consider which others dead, and why. TCP stalls in both
     directions, and goes on at its next retransmission after the cut, unless it was given up.
+
+    Both hosts keep running, and a sender gets no error: a request across the cut waits for its
+    timeout.
+
+    Raises:
+        InvalidFaultError: both ends are the same host, or the fault has neither ``end`` nor
+            ``forever=True``.
+
+    Example:
+        >>> from kactors.actors import DeadlineExceededError, Inspect, World
+        >>> from kactors.faults import At, Cut, For
+        >>> async def reaches_b(system):
+        ...     try:
+        ...         await system.ref("b/system").request(Inspect(), timeout=5)
+        ...     except DeadlineExceededError:
+        ...         return False
+        ...     return True
+        >>> with World() as world:
+        ...     hosts = [world.add_host(name) for name in ("a", "b", "c")]
+        ...     injector = world.inject(Cut("a", "b", start=At(0), end=For(60)))
+        ...     world.call("a", reaches_b), world.call("c", reaches_b)
+        (False, True)
     """
 
     @property

@@ -222,7 +222,24 @@ _NS = 1e9
 
 @classes.frozen(repr=False)
 class At:
-    """Starts a fault this many seconds after the plan was started, ignoring clock faults."""
+    """Starts a fault this many seconds after the plan was started, ignoring clock faults.
+
+    In a scenario, that is scenario time. In a world, the time counts from the call of
+    `kactors.actors.World.inject`.
+
+    Raises:
+        InvalidFaultError: ``seconds`` is negative, or not a finite number.
+
+    Example:
+        >>> from kactors.actors import World
+        >>> from kactors.faults import At, Crash
+        >>> with World() as world:
+        ...     host = world.add_host("a")
+        ...     world.run_for(100)
+        ...     injector = world.inject(Crash("a", start=At(5)))
+        ...     world.run_until(lambda: not host.machine.up), round(world.time)
+        (True, 105)
+    """
 
     seconds: float = attrs.field(validator=check_seconds)
 
@@ -247,10 +264,29 @@ class When:
 
     If this is the end of a fault, only events after its beginning count.
 
+    If the event does not occur that often, the fault does not start, or lasts as if it had no end.
+
     Attributes:
         trigger: the event to wait for.
         occurrence: the number of the occurrence, from 1.
         delay: the delay after that occurrence, in seconds.
+
+    Raises:
+        InvalidFaultError: ``trigger`` is not a `Trigger`, ``occurrence`` is not a whole number of
+            at least 1, or ``delay`` is negative.
+
+    Example:
+        The host crashes two seconds after its actor has started.
+
+        >>> from kactors.actors import Actor, World
+        >>> from kactors.faults import ActorStarted, Crash, When
+        >>> with World() as world:
+        ...     host = world.add_host("a")
+        ...     injector = world.inject(Crash("a", start=When(ActorStarted("a/db"), delay=2)))
+        ...     world.run_for(60)
+        ...     host.deploy(Actor, "db")
+        ...     world.run_until(lambda: not host.machine.up), round(world.time)
+        (True, 62)
     """
 
     trigger: Trigger = attrs.field(validator=_check_trigger)
@@ -268,7 +304,26 @@ class When:
 
 @classes.frozen(repr=False)
 class For:
-    """Ends a fault this many seconds after it began."""
+    """Ends a fault this many seconds after it began.
+
+    Unlike `Until`, it needs no knowledge of the start, so it also fits a fault that starts with
+    `When`.
+
+    Raises:
+        InvalidFaultError: ``seconds`` is negative, or not a finite number.
+
+    Example:
+        >>> from kactors.actors import World
+        >>> from kactors.faults import At, Bounce, For
+        >>> with World() as world:
+        ...     host = world.add_host("a")
+        ...     injector = world.inject(Bounce("a", start=At(5), end=For(10)))
+        ...     for seconds in (14, 2):
+        ...         world.run_for(seconds)
+        ...         print(round(world.time), "up" if host.machine.up else "down")
+        14 down
+        16 up
+    """
 
     seconds: float = attrs.field(validator=check_seconds)
 

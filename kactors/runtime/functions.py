@@ -20,6 +20,16 @@ def sleep(seconds: float) -> Awaitable[None]:
     Raises:
         ValueError: ``seconds`` is negative or not a number.
         NoRuntimeError: no world is running.
+
+    Example:
+        >>> from kactors.actors import World
+        >>> from kactors.runtime import current_time, sleep
+        >>> async def main(system):
+        ...     await sleep(86_400)  # a day, which takes no real time
+        ...     return round(current_time())
+        >>> with World() as world:
+        ...     world.call(world.add_host("a").name, main)
+        86400
     """
     return _current.runtime.sleep(seconds)
 

@@ -46,6 +46,8 @@ class Calls:
 
     Several `Calls` of one name, such as one for each port, are counted and judged together.
 
+    A failed call does not fail the run by itself: add a goal with `Served` or `FasterThan`.
+
     Attributes:
         service: the name of the Service as programs use it, such as ``web`` or ``web.default``.
         hosts: the nodes on which the clients run; by default there is one on each node. The
@@ -61,6 +63,20 @@ class Calls:
         keep_alive: whether a client keeps its connections open for later calls, as most HTTP and
             gRPC libraries do. A connection stays with its pod, even one that is no longer ready,
             until that pod's container ends or a call times out.
+
+    Raises:
+        InvalidScenario: ``path`` or ``protocol`` is malformed, or ``keep_alive`` is combined with a
+            ``path`` or with another protocol than TCP.
+        PolicyError: ``period_s`` or ``timeout_s`` is not positive.
+
+    Example:
+        Two nodes each send about five requests a second to a Service in the namespace ``shop``.
+        `Always` shows a whole run.
+
+        >>> from kactors.scenario import Calls
+        >>> calls = Calls("web.shop", hosts=("n1", "n2"), path="/health", period_s=0.2)
+        >>> calls.service_key
+        ('shop', 'web')
     """
 
     service: str

@@ -85,6 +85,8 @@ def deployment(
 ) -> Object:
     """Return a Deployment.
 
+    The result is a plain manifest, whose fields the apiserver validates when it is applied.
+
     Args:
         name: the name of the workload, and its pods' label ``app``.
         replicas: the number of pods.
@@ -94,6 +96,18 @@ def deployment(
         spec: further fields of the workload, of its pods or of their container, such as
             ``strategy``, ``nodeSelector`` or ``readinessProbe``, and the pods' ``labels`` and
             ``annotations``.
+
+    Raises:
+        ValueError: ``labels`` or ``annotations`` is not a mapping.
+
+    Example:
+        Each further field is placed where it belongs.
+
+        >>> from kactors.scenario import deployment
+        >>> web = deployment("web", 3, minReadySeconds=5, nodeSelector={"disk": "ssd"}, args=["-v"])
+        >>> pod = web["spec"]["template"]["spec"]
+        >>> web["spec"]["minReadySeconds"], pod["nodeSelector"], pod["containers"][0]["args"]
+        (5, {'disk': 'ssd'}, ['-v'])
     """
     template = _template_of(name, image, behaviour, container, spec)
     return _workload_manifest("Deployment", name, {"replicas": replicas}, template, spec)
@@ -258,9 +272,17 @@ def job(
 def service(name: str, **spec: Any) -> Object:
     """Return a Service for the pods with the same name, from port 80 to their port 8080.
 
+    The result is a plain manifest, whose fields the apiserver validates when it is applied.
+
     Args:
         name: the name of the Service, and the pods' label ``app``.
         spec: further fields of the Service, such as ``type="NodePort"``.
+
+    Example:
+        >>> from kactors.scenario import service
+        >>> spec = service("web", type="NodePort")["spec"]
+        >>> spec["selector"], spec["ports"], spec["type"]
+        ({'app': 'web'}, [{'port': 80, 'targetPort': 8080}], 'NodePort')
     """
     defaults = {"selector": {"app": name}, "ports": [{"port": 80, "targetPort": _PORT}]}
     return _manifest("v1", "Service", name, defaults | spec)

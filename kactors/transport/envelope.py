@@ -22,7 +22,17 @@ if TYPE_CHECKING:
 
 
 class Address(NamedTuple):
-    """The address of an actor: ``host/name``."""
+    """The address of an actor: ``host/name``.
+
+    It names an actor and not one instance of it, so it stays valid when the actor restarts.
+    Creating one checks nothing: neither the host nor the actor needs to exist.
+
+    Example:
+        >>> from kactors.actors import Address
+        >>> address = Address("bank", "account")
+        >>> address.host, str(address)
+        ('bank', 'bank/account')
+    """
 
     host: str
     name: str

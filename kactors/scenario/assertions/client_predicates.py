@@ -32,11 +32,22 @@ class Served(Predicate):
     enough time for one to fail. A call that has hung for a second at the ``until`` of an `Always`
     is judged when it has ended.
 
+    The scenario needs `Calls` of the same Service; without them the predicate is false.
+
     Attributes:
         service: as in `Calls`.
         share: the minimum share of served calls, from 0 to 1.
         over_s: the length of the time window, which ends now.
         least: the minimum number of calls in that time.
+
+    Raises:
+        PolicyError: ``share`` is not from 0 to 1, or ``over_s`` is not positive.
+
+    Example:
+        At most one call in twenty may fail in any 30 seconds. `Always` shows a whole run.
+
+        >>> from kactors.scenario import Always, Served
+        >>> goal = Always("users hardly notice", Served("web", share=0.95, over_s=30))
     """
 
     service: str

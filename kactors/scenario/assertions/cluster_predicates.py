@@ -47,11 +47,21 @@ _LEADERLESS: Final = {
 class Ready(Predicate):
     """A workload has a number of ready pods, by its status.
 
+    It is false, and raises no error, while the workload does not exist. The status can be out of
+    date, for example after the crash of a node; `Running` counts the pods that really run.
+
     Attributes:
         name: the name of a Deployment, StatefulSet, DaemonSet or ReplicaSet.
         replicas: the minimum number of ready pods; by default the desired number.
         kind: plural name of its kind; needed only if a Deployment has the same name.
         image: count only pods whose first container has it.
+
+    Example:
+        With ``image``, the old pods of a rollout do not count. `Scenario` shows a whole run.
+
+        >>> from kactors.scenario import Always, Eventually, Ready
+        >>> enough = Always("two pods stay ready", Ready("web", replicas=2))
+        >>> done = Eventually("the rollout ends", Ready("web", image="web:2"), after=5, within=60)
     """
 
     name: str
@@ -262,9 +272,16 @@ class RolloutFailed(Predicate):
 class Running(PodPredicate):
     """A number of pods are really running, regardless of their status in the API.
 
+    A pod counts if one of its containers runs on a node that is up. So the pods of a node that is
+    cut off count, and those of a node that has crashed do not. They need not be `Ready`.
+
     Attributes:
         prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
         pods: the minimum number of pods.
+
+    Example:
+        >>> from kactors.scenario import Always, Running
+        >>> goal = Always("a majority runs", Running("statefulset/db", pods=2))
     """
 
     prefix: str
@@ -358,9 +375,17 @@ class NoPodsDeleted(PodPredicate):
 class NodesReady(Predicate):
     """A number of nodes are ready, by their status.
 
+    The status follows a fault with a delay: a node that has crashed stays ready until the control
+    plane has missed its heartbeats.
+
     Attributes:
         at_least: the minimum number of ready nodes; all by default.
         zone: count only the nodes of this zone.
+
+    Example:
+        >>> from kactors.scenario import Always, Eventually, NodesReady
+        >>> most = Always("two nodes stay ready", NodesReady(at_least=2))
+        >>> back = Eventually("the zone recovers", NodesReady(zone="zone-a"), after=60, within=60)
     """
 
     at_least: int | None = None

@@ -32,12 +32,32 @@ class _Goal:
 class Always(_Goal):
     """A safety goal: the predicate holds in every second of a time span.
 
+    If the predicate is false in one of these seconds, the verdict of the run is ``violated``; no
+    exception is raised.
+
     Attributes:
         name: the name in reports.
         predicate: the condition.
         after: the time from which it must hold.
         until: the time until which it must hold; by default the end of the run.
         baseline: whether it is meant to end before the first fault or step, without a warning.
+
+    Raises:
+        InvalidScenario: ``predicate`` is not a `Predicate`, or ``until`` is before ``after``.
+
+    Example:
+        >>> from kactors.scenario import Always, Calls, Scale, Scenario, Served, Topology
+        >>> from kactors.scenario import deployment, service
+        >>> outcome = Scenario(
+        ...     name="scaled-to-zero",
+        ...     topology=Topology.of(masters=1, nodes=1),
+        ...     workload=[deployment("web"), service("web")],
+        ...     calls=[Calls("web")],
+        ...     script=[Scale("web", replicas=0, at_s=5)],
+        ...     goals=[Always("users are served", Served("web"))],
+        ... ).run(seed=1)
+        >>> outcome.verdict, outcome.violations[0].signature
+        ('violated', 'goal: users are served')
     """
 
     after: float = 0.0
@@ -60,12 +80,26 @@ class Always(_Goal):
 class Eventually(_Goal):
     """A liveness goal: the predicate holds at least once in a time span.
 
+    The predicate may become false again afterwards. If it has not held by the deadline, the verdict
+    of the run is ``violated``; no exception is raised.
+
     Attributes:
         name: the name in reports.
         predicate: the condition.
         within: the deadline, in seconds after ``after``; by default the end of the run.
         after: the time from which it is evaluated.
         baseline: whether it is meant to be met before the first fault or step, without a warning.
+
+    Raises:
+        InvalidScenario: ``predicate`` is not a `Predicate`.
+
+    Example:
+        The deadline counts from ``after``. `Scenario` shows a whole run with such a goal.
+
+        >>> from kactors.scenario import Eventually, Ready
+        >>> goal = Eventually("web recovers", Ready("web"), after=60, within=30)
+        >>> goal.is_late(90), goal.is_late(91)
+        (False, True)
     """
 
     within: float | None = None

@@ -140,9 +140,22 @@ def object_tuple(objects: Object | Iterable[Object]) -> tuple[Object, ...]:
 class Apply(Step):
     """``kubectl apply``: create or update objects; fields that were applied before are removed.
 
+    The objects are applied in order, and the step does not wait for their pods. Without a response
+    it is retried. After ``patience_s`` it is cancelled, which is a violation, and the objects that
+    were applied until then stay. If the apiservers refuse an object as invalid, `Scenario.run`
+    raises `InvalidScenario`. With ``may_fail``, the run goes on in both cases.
+
     Attributes:
         manifests: the objects.
         server_side: whether to use ``--server-side``, which fails on fields of other managers.
+
+    Raises:
+        InvalidScenario: ``at_s`` is negative.
+
+    Example:
+        >>> from kactors.scenario import Apply, deployment, service
+        >>> Apply([deployment("web", 3), service("web")], at_s=5).summary
+        'Apply Deployment web, Service web'
     """
 
     manifests: tuple[Object, ...] = attrs.field(converter=object_tuple)
@@ -300,10 +313,22 @@ class Scale(_OfObject):
 class SetImage(_OfObject):
     """``kubectl set image``: begins a rollout.
 
+    The step ends when the workload is changed, and does not wait for the rollout: add a goal with
+    `Ready` for the new image.
+
     Attributes:
         image: the new image of the pods' first container.
         behaviour: the behaviour of the new version, such as ``{"ready-seconds": "never"}``;
             unchanged by default.
+
+    Raises:
+        InvalidScenario: ``at_s`` is negative.
+
+    Example:
+        A rollout of a version whose pods never become ready:
+
+        >>> from kactors.scenario import SetImage
+        >>> step = SetImage("web", image="web:2", behaviour={"ready-seconds": "never"}, at_s=5)
     """
 
     image: str = attrs.field(kw_only=True)
@@ -394,7 +419,19 @@ class Uncordon(_OfNode):
 
 @classes.frozen(repr=False)
 class Drain(_OfNode):
-    """``kubectl drain --ignore-daemonsets``: cordon a node, evict its pods, and wait for them."""
+    """``kubectl drain --ignore-daemonsets``: cordon a node, evict its pods, and wait for them.
+
+    An eviction that a PodDisruptionBudget forbids is retried. After ``patience_s`` the step is
+    cancelled, which is a violation unless it has ``may_fail``. Even then, the node stays cordoned
+    until an `Uncordon`.
+
+    Raises:
+        InvalidScenario: ``at_s`` is negative.
+
+    Example:
+        >>> from kactors.scenario import Drain, Uncordon
+        >>> maintenance = [Drain("n1", at_s=5, patience_s=50), Uncordon("n1", at_s=60)]
+    """
 
     async def perform(self, client: Client) -> None:
         """Cordon the node, and evict its pods except for static ones and those of DaemonSets.

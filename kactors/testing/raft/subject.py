@@ -277,6 +277,14 @@ def hunt(
 
     Raises:
         Inconclusive: no run has failed, but evidence is missing, such as a committed write.
+
+    Example:
+        Without ``implementation``, kactors' own Raft is tested.
+
+        >>> from kactors.testing.raft import hunt
+        >>> result = hunt(seed=1, numbers=range(2))
+        >>> result.found is None, result.acknowledged > 0
+        (True, True)
     """
     scope = attrs.evolve(scope, known=(*scope.known, *known_texts(known)))
     own = acceptance_of(scope.accepted, scope.known)  # other tests share the ids of pytest

@@ -276,6 +276,19 @@ def simulate(
     Raises:
         KactorsError: an argument is invalid.
         ValueError: the timing is unknown.
+
+    Example:
+        pytest calls such a test itself. The ten minutes take no real time.
+
+        >>> import asyncio
+        >>> from kactors.testing import simulate
+        >>> @simulate(seeds=3)
+        ... async def test_the_shorter_wait_ends_first():
+        ...     slow = asyncio.create_task(asyncio.sleep(600))
+        ...     await asyncio.sleep(60)
+        ...     assert not slow.done()
+        ...     await slow
+        >>> test_the_shorter_wait_ends_first()
     """
     if test is None:
         return partial(simulate, seeds=seeds, timing=timing, timeout=timeout, replay=replay)

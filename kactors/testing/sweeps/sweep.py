@@ -84,6 +84,26 @@ def sweep(
     Raises:
         AssertionError: a run has failed; the message is its report.
         KactorsError: an argument is invalid, or the sweep is inconclusive.
+
+    Example:
+        A client that retries gets its answer, wherever the server loses power.
+
+        >>> from kactors.actors import Inspect, RequestError
+        >>> from kactors.faults import Bounce
+        >>> from kactors.testing import sweep
+        >>> def setup(world):
+        ...     world.add_host("server")
+        >>> async def workload(system):
+        ...     for attempt in range(10):
+        ...         try:
+        ...             return await system.ref("server/system").request(Inspect())
+        ...         except RequestError:
+        ...             continue
+        >>> def check(answer):
+        ...     assert answer is not None
+        >>> result = sweep(setup, workload, check, kinds=[Bounce], core_only=True)
+        >>> result.faults_tried > 0, result.unchecked
+        (True, 0)
     """
     __tracebackhide__ = True
     caller = Caller.current()

@@ -239,6 +239,9 @@ def known_texts(texts: Iterable[str]) -> tuple[str, ...]:
 class Schedule:
     """The settings and faults of a run.
 
+    A schedule does nothing until it is passed to `run` or `survives`. With the same implementation,
+    it always gives the same run.
+
     Attributes:
         warm_up_ms: the time before the first fault.
         wind_down_ms: the time between the last fault and the healing of the cluster.
@@ -250,6 +253,15 @@ class Schedule:
         timing: for a Raft with its own I/O, the races that the seed explores, as for
             `kactors.actors.World`.
         accepted: the values of ``--accept``; the run goes on after these findings, too.
+
+    Raises:
+        InvalidSchedule: a text in ``known`` or ``accepted`` is empty.
+
+    Example:
+        >>> from kactors.testing.raft import Kind, RaftFault, Schedule, survives
+        >>> schedule = Schedule(faults=(RaftFault(Kind.REBOOT, after_ms=500),), seed=7)
+        >>> survives(schedule).digest == survives(schedule).digest
+        True
     """
 
     knobs: Knobs = attrs.field(factory=Knobs)
