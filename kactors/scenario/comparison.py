@@ -137,7 +137,9 @@ class Difference:
     theirs: Any
 
     def __str__(self) -> str:
-        return f"{' '.join(filter(None, (self.what, self.field)))}: {self.ours}; {self.theirs}"
+        subject = f"{self.what} {self.field}" if self.field else f"the number of {self.what}"
+        ours, theirs = ("none" if value is None else value for value in (self.ours, self.theirs))
+        return f"{subject} is {ours} with the built-in components, but {theirs} with your programs"
 
 
 class EndObserver(Oracle):

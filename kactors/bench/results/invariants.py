@@ -25,6 +25,7 @@ from kactors.bench.workloads.operations import (
     UpdateAny,
 )
 from kactors.bench.workloads.workload_warnings import sample_objects
+from kactors.console.plain_text import counted
 from kactors.evidence.notice import Notice
 from kactors.scheduler.resources import Resources, pod_requests, resources_of
 
@@ -258,8 +259,8 @@ def lost(created: int, pods: Sequence[Object], evicted: Sequence[Object]) -> Ite
     """
     if len(pods) + len(evicted) < created:
         yield (
-            f"{created} pods were created, {len(pods)} are there and {len(evicted)} were evicted: "
-            "the others are lost"
+            f"of {counted(created, 'created pod')}, the scheduler has kept {len(pods)} and evicted "
+            f"{len(evicted)}: the others are lost"
         )
 
 

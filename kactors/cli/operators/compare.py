@@ -133,7 +133,12 @@ def compare(
     if not (comparison.complete or out_of_time):
         say_interrupted()
     findings = [
-        Notice("states-differ", str(difference), what=difference.what, field=difference.field)
+        Notice(
+            "states-differ",
+            f"{difference}: correct your program, or accept this if it is intended",
+            what=difference.what,
+            field=difference.field,
+        )
         for difference in comparison.differences
     ]
     judgement = judge(

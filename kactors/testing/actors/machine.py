@@ -193,7 +193,9 @@ class WorldMachine(RuleBasedStateMachine):
             return f"there is no host {name!r}: choose one of {', '.join(self.world.hosts)}"
         is_absent = isinstance(error, NoSuchActorError) and host.machine.incarnation == 1
         is_refused = isinstance(error, UnhandledError | UnreadableError | UnreadableAnswerError)
-        if is_absent or is_refused:
+        if is_absent:
+            return str(error)  # which has its own advice
+        if is_refused:
             return f"{error}; check the actor's name, and that it handles this message"
         return ""
 

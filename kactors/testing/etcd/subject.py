@@ -84,7 +84,8 @@ class StoreSubject(Subject[Schedule, EtcdOutcome]):
         """Return the violation of a failed run."""
         name, detail = self.signature(outcome) or ("", "")
         check = name.lower().replace("_", "-")
-        return Notice("etcd-violation", str(outcome.violation), check=check, detail=detail)
+        text = f"{outcome.violation}\nThis is a bug in kactors' own etcd: report it with the seed."
+        return Notice("etcd-violation", text, check=check, detail=detail)
 
     def has_failure(self, outcome: EtcdOutcome, saved: str) -> bool:
         """Also accept the signatures of earlier releases, which had less of the detail."""
