@@ -86,7 +86,7 @@ def answered(
         (Served("web", over_s=2), ""),
         (Served("web", over_s=2, least=3), "web was called 2 times instead of 3"),
         (Served("web", over_s=20, least=9), "web was called 5 times instead of 9"),
-        (Served("db"), "no client calls db"),
+        (Served("db"), "no client calls db: add it to the scenario's `calls`"),
     ],
 )
 def test_a_share_of_the_latest_calls_is_served(view: View, predicate: Predicate, said: str) -> None:

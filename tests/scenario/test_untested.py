@@ -17,6 +17,7 @@ from kactors.scenario import (
     CustomProgram,
     Delete,
     DeletePods,
+    Drain,
     Eventually,
     FaultPlan,
     For,
@@ -29,10 +30,12 @@ from kactors.scenario import (
     Predicate,
     Ready,
     Sent,
+    Served,
     Storm,
     Topology,
     When,
     deployment,
+    service,
 )
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.reference_texts import EXAMPLES
@@ -237,6 +240,39 @@ def test_a_run_that_tested_something_holds_with_its_warnings(misspelt):
     assert len(misspelt.warnings) == 15
     assert any(text.endswith("matched `default/app!=web`") for text in misspelt.warnings)
     assert attrs.evolve(misspelt, strict=True).verdict == "inconclusive"
+
+
+def in_shop(obj):
+    return {**obj, "metadata": {**obj["metadata"], "namespace": "shop"}}
+
+
+def test_a_forgotten_namespace_is_named():
+    shop = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}
+    outcome = quick(
+        workload=(shop, in_shop(deployment("web", 1)), in_shop(service("web"))),
+        calls=(Calls("web"),),
+        script=(
+            Drain("@pod:app=web", at_s=1, patience_s=2),
+            Drain("@pod:app=web", at_s=2, patience_s=2, may_fail=True),
+        ),
+        faults=FaultPlan((DeletePods("app=web", start=At(1)),)),
+        goals=(Eventually("served", Served("shop/web"), within=3),),
+    ).run(keep_going=True)
+
+    texts = [*(violation.text for violation in outcome.violations), *outcome.warnings]
+    pods = "such pods were in namespace `shop`: write `shop/app=web`"
+    calls = (
+        "the clients call `web` in namespace `default`, which has no such Service: "
+        "write `shop/web` in `calls`"
+    )
+    for ending in (
+        f'tries: host "@pod:default/app=web" not found; {pods}',
+        f'matched nothing: host "@pod:default/app=web" not found; {pods}',
+        f"no running pod matched `default/app=web`; {pods}",
+        f"no client calls web.shop: {calls}",
+        f"no Calls of `web.shop`; {calls}",
+    ):
+        assert any(text.endswith(ending) for text in texts), (ending, texts)
 
 
 def test_a_goal_that_watched_nothing_is_not_judged(misspelt):

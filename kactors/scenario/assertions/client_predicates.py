@@ -4,7 +4,7 @@ They only consider calls that began in the period in which their goal is judged,
 happened before a fault counts afterwards. They are `Undecided` while there are too few calls.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from math import inf
 
 import attrs
@@ -13,7 +13,7 @@ from kactors.actors.supervision import above
 from kactors.actors.supervision import share as is_share
 from kactors.checking.actions import Get
 from kactors.checking.operation import Operation
-from kactors.cluster.traffic import Call, CallOutcome, Traffic
+from kactors.cluster.traffic import Call, CallOutcome, Traffic, service_named
 from kactors.interpreter import classes
 from kactors.scenario.assertions.predicates import Predicate, Undecided
 from kactors.scenario.runner.known_objects import did_you_mean
@@ -59,7 +59,8 @@ class Served(Predicate):
         """Describe the calls that were not served."""
         traffic = view.traffic.get(self.service)
         if traffic is None:
-            return f"no client calls {self.service}: add Calls({self.service!r}) to the scenario"
+            remedy = _misdirected_calls(view, self.service) or "add it to the scenario's `calls`"
+            return f"no client calls {self.service}: {remedy}"
         zero_s = view.cluster.world.time - view.now_s
         first_s, until_s = zero_s + view.since_s, min(traffic.decided_s, zero_s + view.until_s)
         since_s = max(first_s, until_s - self.over_s)
@@ -80,7 +81,7 @@ class Served(Predicate):
         """Describe a Service that no client calls."""
         if self.service in view.traffic:
             return ""
-        return f"no Calls of `{self.service}`{did_you_mean(self.service, view.traffic)}"
+        return f"no Calls of `{self.service}`{_suggestion(view, self.service, view.traffic)}"
 
     def explanation(self, view: View, records: Records) -> Explanation:
         """Explain the calls that were not served."""
@@ -148,11 +149,34 @@ class FasterThan(Predicate):
         known = (*view.traffic, *view.histories)
         if self.service in known:
             return ""
-        return f"no Calls or Clients `{self.service}`{did_you_mean(self.service, known)}"
+        return f"no Calls or Clients `{self.service}`{_suggestion(view, self.service, known)}"
 
     def explanation(self, view: View, records: Records) -> Explanation:
         """Explain the calls that were slow or failed."""
         return _explain_calls(view, records, self.service, self.over_s, self.seconds)
+
+
+def _suggestion(view: View, service: str, known: Iterable[str]) -> str:
+    """Return advice to append to a message about a Service that no client calls; may be empty."""
+    if mistake := _misdirected_calls(view, service):
+        return f"; {mistake}"
+    return did_you_mean(service, known)
+
+
+def _misdirected_calls(view: View, service: str) -> str:
+    """Describe calls that were meant for an existing Service, but do not reach it; may be empty."""
+    namespace, _, name = service_named(service).partition("/")
+    existing = set(view.known.names("services"))
+    if (namespace, name) not in existing:
+        return ""
+    for called in view.traffic:
+        called_namespace, _, called_name = service_named(called).partition("/")
+        if called_name == name and (called_namespace, name) not in existing:
+            return (
+                f"the clients call `{name}` in namespace `{called_namespace}`, which has no such "
+                f"Service: write `{namespace}/{name}` in `calls`"
+            )
+    return ""
 
 
 def _explain_calls(

@@ -5,6 +5,7 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Final
 
 from kactors.api.gated_fields import gated_input
+from kactors.api.meta import labels_of
 from kactors.api.objects import field
 from kactors.api.releases import FIELDS_SINCE, later_fields
 from kactors.checking.operation import Operation
@@ -27,7 +28,7 @@ from kactors.scenario.runner.lenient_faults import lenient_faults
 from kactors.scenario.runner.lenient_volumes import lenient_volumes
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import POD
-from kactors.scenario.script.steps import Apply
+from kactors.scenario.script.steps import Apply, ScriptStep
 from kactors.scenario.why.fault_periods import fault_text
 
 if TYPE_CHECKING:
@@ -162,35 +163,42 @@ def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> st
     if query := getattr(fault, "pods", ""):
         parts = [getattr(fault, name, "") for name in ("container", "process")]
         narrower = [part for part in parts if part not in ("", "*", "#0")]
-        hint = _similar_pods(query, known)
+        hint = _similar_pods(query, environment)
         if isinstance(fault, PodNetworkFault) and not hint:
-            return _no_packets(fault, known)
+            return _no_packets(fault, environment)
         if narrower and not hint:
             return f"no pod of `{query}` was running `{'` and `'.join(narrower)}`"
         return f"no running pod matched `{query}`{hint}"
     if missing := _missing_volume(fault, known):
         return missing
-    queries = [name.removeprefix(POD) for name in fault.hosts() if name.startswith(POD)]
-    hints = "".join(_similar_pods(query.partition("#")[0], known) for query in queries)
+    hints = _hints_for_roles(fault.hosts(), environment)
     return why_not_started(missed, environment.world.hosts) + hints
 
 
-def _no_packets(fault: "PodNetworkFault", known: KnownObjects) -> str:
+def _no_packets(fault: "PodNetworkFault", environment: RunEnvironment) -> str:
     """Return why a fault of pods' networks has met no packet, although its pods may exist."""
     if not fault.peers:
         return f"it met no packet of a running pod of `{fault.pods}`"
-    hints = "".join(_similar_pods(peer, known) for peer in fault.peers)
+    hints = "".join(_similar_pods(peer, environment) for peer in fault.peers)
     advice = hints or "; only containers with --images send any to each other"
     return f"it met no packet between `{fault.pods}` and `{'` or `'.join(fault.peers)}`{advice}"
 
 
-def _similar_pods(text: str, known: KnownObjects) -> str:
-    """Return a suggestion for the first part of a pod query that no pod has ever had."""
-    query = PodQuery.parse(text)
+def _hints_for_roles(hosts: Sequence[str], environment: RunEnvironment) -> str:
+    """Return the suggestions of `_similar_pods` for the hosts that are written as ``@pod:...``."""
+    queries = [name.removeprefix(POD) for name in hosts if name.startswith(POD)]
+    return "".join(_similar_pods(query.partition("#")[0], environment) for query in queries)
+
+
+def _similar_pods(text: str, environment: RunEnvironment) -> str:
+    """Suggest another namespace for a pod query, or a replacement for a part that no pod had."""
+    query, known = PodQuery.parse(text), environment.known
     namespaces = {namespace: None for namespace, _ in known.names("pods")}
     pods = {name: None for _, name in known.names("pods")}
     terms = (term.strip() for term in query.labels.split(","))
     labels = [term for term in terms if term.count("=") == 1 and "!=" not in term]
+    if other := _other_namespace(query, labels, environment):
+        return f"; such pods were in namespace `{other}`: write `{other}/{text.partition('/')[2]}`"
     parts = ((query.namespaces, namespaces), (query.names, pods), (labels, known.pod_labels))
     hints = (
         did_you_mean(name, existing)
@@ -199,6 +207,26 @@ def _similar_pods(text: str, known: KnownObjects) -> str:
         if name not in existing
     )
     return next(filter(None, hints), "")
+
+
+def _other_namespace(query: PodQuery, labels: Sequence[str], environment: RunEnvironment) -> str:
+    """Return a namespace that had pods with a query's names and labels, if its own had none.
+
+    Args:
+        labels: the terms of the query that have the form ``KEY=VALUE``.
+    """
+    if not (labels or query.names) or "*" in query.namespaces:
+        return ""
+    namespaces = []
+    for namespace, name in environment.records.names("pods"):
+        pod = environment.records.last_state(("pods", namespace, name), environment.clock.now_s)
+        pod_labels = {f"{key}={value}" for key, value in labels_of(pod).items()}
+        has_name = not query.names or name in query.names
+        if has_name and pod_labels.issuperset(labels):
+            namespaces.append(namespace)
+    if any(namespace in query.namespaces for namespace in namespaces):
+        return ""
+    return min(namespaces, default="")
 
 
 def _missing_volume(fault: Fault, known: KnownObjects) -> str:
@@ -212,6 +240,13 @@ def _missing_volume(fault: Fault, known: KnownObjects) -> str:
 
 
 # -- steps, clients and images ---------------------------------------------------------------------
+
+
+def hint_for_step(step: ScriptStep, problem: str, environment: RunEnvironment) -> str:
+    """Return a suggestion to append to a step's error, if its ``@pod:...`` has selected nothing."""
+    if not step.is_not_found(problem):
+        return ""
+    return _hints_for_roles(step.named_roles(), environment)
 
 
 def _untested_steps(environment: RunEnvironment) -> Untested:
@@ -235,7 +270,8 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
             )
             yield key, Notice("step-unfinished", text, step=step.summary)
         elif record.may_fail and step.is_not_found(record.problem):
-            text = f"{subject} matched nothing: {with_remedy(record.problem, 'step')}"
+            problem = record.problem + hint_for_step(step, record.problem, environment)
+            text = f"{subject} matched nothing: {with_remedy(problem, 'step')}"
             yield key, Notice("step-unmatched", text, step=step.summary)
         elif not (record.done or record.may_fail) and scenario.budget == "beyond":
             # With any other budget, this is a violation.

@@ -47,7 +47,7 @@ from kactors.scenario.oracles.end_state import EndRecorder, References, SameEnd
 from kactors.scenario.runner.availability import availability_of
 from kactors.scenario.runner.client_runner import ClientRunner
 from kactors.scenario.runner.convergence import Awaited, unsettled
-from kactors.scenario.runner.coverage import coverage_of
+from kactors.scenario.runner.coverage import coverage_of, hint_for_step
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.outcome import Outcome, Violation
@@ -513,10 +513,13 @@ class Course:
         admin = environment.admin
         # For each record of the timeline, its step with real hosts in the place of roles.
         aimed = {record: admin.aimed.get(key) for key, record in admin.performed.items()}
+        written = {admin.performed.get(repr(step)): step for step in environment.scenario.script}
         for step in environment.timeline.steps:
             if not step.done and not step.may_fail:
                 tries = f" in {step.tries} tries" if step.tries > 1 else ""
                 text = f"the step {step.summary} was not carried out{tries}: {step.problem}"
+                if step in written:
+                    text += hint_for_step(written[step], step.problem, environment)
                 signature = f"liveness: step {step.step.partition('(')[0]}"
                 finding = Notice("step-failed", text, step=step.summary)
                 why = explain_step(environment.records, aimed.get(step), step.ended_s)

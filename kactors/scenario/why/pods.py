@@ -142,15 +142,23 @@ def explain(records: Records, name: str, namespace: str = "default") -> list[Pod
     namespace, name = _qualified(name, namespace)
     refused = not_created(records, namespace, name)
     if not lives:
-        known = sorted(pod for place, pod in records.names("pods") if place == namespace)
-        near = get_close_matches(name, known, n=3) or known[:5]
-        others = f"there were {', '.join(near)}" if near else "there were none at all"
-        text = f"there was no pod {name!r} in namespace {namespace!r}"
-        raise NoSuchPod(f"{text}: {refused.text if refused else others}")
+        reason = refused.text if refused else _other_pods(records, name, namespace)
+        raise NoSuchPod(f"there was no pod {name!r} in namespace {namespace!r}: {reason}")
     fates = [fate for life in lives for fate in _fates(records, life)]
     if refused is not None:
         fates.append(PodFate(name, refused.text, Explanation.of(blockers=[refused])))
     return fates
+
+
+def _other_pods(records: Records, name: str, namespace: str) -> str:
+    """Describe the pods that may be meant by a name that no pod in a namespace had."""
+    for other in sorted({place for place, _ in records.names("pods")}):
+        if lives_named(records, name, other):
+            return f"did you mean '{other}/{name}'?"
+    known = sorted(pod for place, pod in records.names("pods") if place == namespace)
+    if near := get_close_matches(name, known, n=3) or known[:5]:
+        return f"there were {', '.join(near)}"
+    return "that namespace had no pods; write NAMESPACE/NAME for a pod in another one"
 
 
 def explain_pods(records: Records, lives: Iterable[PodLife]) -> Explanation:

@@ -266,7 +266,11 @@ class Route:
         if not service:
             gone = absence(records, ("services", namespace, name), self._at_s)
             if records.history("namespaces", "", namespace):
-                return self._link(f"there is no Service {name} in namespace {namespace}", gone)
+                text = f"there is no Service {name} in namespace {namespace}"
+                namespaces = [place for place, other in records.names("services") if other == name]
+                if namespaces and namespace not in namespaces:
+                    text += f"; did you mean namespace {min(namespaces)}?"
+                return self._link(text, gone)
             return self._link(
                 f"{self._call.name} is not the name of a Service in any existing namespace, and "
                 "names outside of the cluster are not resolved"

@@ -741,7 +741,14 @@ ENDS = {
     "misspelt": (fate("bd", pod()), "there was no pod 'bd' in namespace 'default': there were db"),
     "no pod at all": (
         fate("db"),
-        "there was no pod 'db' in namespace 'default': there were none at all",
+        (
+            "there was no pod 'db' in namespace 'default': that namespace had no pods; write "
+            "NAMESPACE/NAME for a pod in another one"
+        ),
+    ),
+    "forgotten namespace": (
+        fate("db", SHOP, pod(namespace="shop")),
+        "there was no pod 'db' in namespace 'default': did you mean 'shop/db'?",
     ),
     "one name in two namespaces": (
         mentioned("default/db is wrong", pod(), SHOP, pod(namespace="shop", **NO_IMAGE)),
@@ -1288,6 +1295,10 @@ NAMES = {
     "no Service in a namespace": (
         lost_calls("db.kube-system"),
         "there is no Service db in namespace kube-system",
+    ),
+    "Service in another namespace": (
+        lost_calls("db.kube-system", *DB),
+        "there is no Service db in namespace kube-system; did you mean namespace default?",
     ),
     "name outside of the cluster": (
         lost_calls("api.example.com"),
