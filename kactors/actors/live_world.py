@@ -19,7 +19,7 @@ from kactors.actors.observation import Observer
 from kactors.actors.shutdown import SHUTDOWN_SECONDS, shut_down
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
-from kactors.actors.world_host import Injectable, WorldHost
+from kactors.actors.world_host import Injectable, WorldHost, check_injectable
 from kactors.evidence.trace import Level, Recorder
 from kactors.programs.errors import report_refusal
 from kactors.runtime import cancelled_class, current_effective_deadline, live
@@ -219,6 +219,7 @@ class LiveWorld:
             UnsupportedFaultError: a fault needs ``faults=True``, or cannot be caused in real time.
             UnknownHostError: a fault names a host that has not been added.
         """
+        check_injectable(faults)
         return faults.injected_into(self)
 
     def add_host(

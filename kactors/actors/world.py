@@ -13,7 +13,7 @@ from kactors.actors.shortcuts.system import ShortSystem
 from kactors.actors.shortcuts.ways import Shortcuts
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
-from kactors.actors.world_host import Injectable, WorldHost, zones_of
+from kactors.actors.world_host import Injectable, WorldHost, check_injectable, zones_of
 from kactors.console.plain_text import listed
 from kactors.evidence.digest import Digest
 from kactors.evidence.trace import Level, Recorder
@@ -373,6 +373,7 @@ class World:
             False
             True
         """
+        check_injectable(faults)
         self._has_faults = True
         return faults.injected_into(self)
 
@@ -399,6 +400,8 @@ class World:
             minute 2
             ring
         """
+        if isinstance(seconds, str):
+            raise TypeError(f"run_for has got {seconds!r}: give a number of seconds, such as 5")
         with probing(self.probes):
             self.simulation.run_for(seconds)
 

@@ -32,13 +32,24 @@ if TYPE_CHECKING:
 
 InjectorT_co = TypeVar("InjectorT_co", covariant=True)
 
+#: Arguments of `subprocess.run`, each with the name that `run_program` has for it.
+_SUBPROCESS_OPTIONS: Final = {"env": "environment", "cwd": "directory"}
+
 
 class Injectable(Protocol[InjectorT_co]):
     """Faults that can happen to a world."""
 
     def injected_into(self, world: Any, /) -> InjectorT_co:
         """Start the faults in a `World` or a `LiveWorld`; return their injector."""
-        ...
+
+
+def check_injectable(faults: object) -> None:
+    """Raise `AttributeError`, with the remedy, for a value that is not an `Injectable`."""
+    if not hasattr(faults, "injected_into"):
+        raise AttributeError(
+            f"inject takes one fault or a FaultPlan, but has got {faults!r}: for several faults, "
+            "write inject(FaultPlan([...])), with FaultPlan from kactors.faults"
+        )
 
 
 class Machine(Host, Protocol):
@@ -164,6 +175,7 @@ class WorldHost:
 
         Raises:
             NameTakenError: another actor of this host has the name.
+            TypeError: ``factory`` cannot be called.
 
         Example:
             >>> from kactors.actors import Actor, World
@@ -180,6 +192,8 @@ class WorldHost:
             a/greeter has started
             a/greeter has started
         """
+        if not callable(factory):
+            raise _no_factory_error(factory, name)
         if self.machine.up and self.system.running:
             self.system.start(factory, name, policy=policy)
         elif name in self._deployments:
@@ -277,6 +291,9 @@ class WorldHost:
             >>> reports
             ['alive', 'alive']
         """
+        for option in options:
+            if meant := _SUBPROCESS_OPTIONS.get(option):
+                raise TypeError(f"run_program() has no argument {option!r}: write {meant}=...")
         return run_program(self, program, **options)
 
     def prepare_disk(
@@ -351,6 +368,24 @@ class ProgramActor(Actor):
 
         self.start_soon(collect_now_and_then, name="garbage")
         self.start_soon(self._program.live, name=f"program {self.name}")
+
+
+def _no_factory_error(factory: object, name: object) -> TypeError:
+    """Return the error for a call of `WorldHost.deploy` whose factory cannot be called."""
+    if isinstance(factory, Actor):
+        kind = type(factory).__name__
+        return TypeError(
+            f"deploy has got an instance of {kind}, but each restart needs a new one: write "
+            f"deploy({kind}, {name!r}), or deploy(lambda: {kind}(...), {name!r}) to pass arguments"
+        )
+    if isinstance(factory, str) and callable(name):
+        return TypeError(
+            "the arguments of deploy are swapped: give the actor's class first, and then its name "
+            f"{factory!r}"
+        )
+    return TypeError(
+        f"deploy has got {factory!r}: give an actor's class, or a function that returns an actor"
+    )
 
 
 def run_program(

@@ -9,6 +9,7 @@ from kactors.actors import Actor, LiveWorld, RestartPolicy, World
 from kactors.actors.errors import PolicyError
 from kactors.actors.system import System
 from kactors.evidence.digest import Digest
+from kactors.faults import At, Crash
 from kactors.programs import ProgramError
 from kactors.runtime import sleep_forever
 from kactors.storage.sim_disk import SimDisk
@@ -179,3 +180,32 @@ def test_a_path_is_refused_as_the_disk_of_a_live_host(tmp_path):
     for path in (tmp_path, str(tmp_path)):
         with pytest.raises(PolicyError, match="LiveDisk"):
             LiveWorld().add_host("a", disk=path)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "words"),
+    [
+        ((Actor(), "i"), r"an instance of Actor, .*: write deploy\(Actor, 'i'\), or .*lambda"),
+        (("i", Actor), "swapped: give the actor's class first, and then its name 'i'"),
+        ((None, "i"), "has got None: give an actor's class, or a function"),
+    ],
+)
+def test_deploy_refuses_what_cannot_create_an_actor(arguments, words) -> None:
+    with World() as world, pytest.raises(TypeError, match=words):
+        world.add_host("a").deploy(*arguments)
+
+
+def test_a_list_of_faults_is_referred_to_a_plan() -> None:
+    with World() as world, pytest.raises(AttributeError, match=r"write inject\(FaultPlan\("):
+        world.inject([Crash("a", start=At(1))])
+
+
+def test_a_duration_with_a_unit_is_refused() -> None:
+    with World() as world, pytest.raises(TypeError, match="'5s': give a number of seconds"):
+        world.run_for("5s")
+
+
+@pytest.mark.parametrize(("option", "meant"), [("env", "environment"), ("cwd", "directory")])
+def test_an_option_of_subprocess_is_referred_to_that_of_run_program(option, meant) -> None:
+    with World() as world, pytest.raises(TypeError, match=f"'{option}': write {meant}="):
+        world.add_host("a").run_program(sleep_forever, **{option: ""})

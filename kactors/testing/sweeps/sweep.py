@@ -188,7 +188,17 @@ def _search(
 def _check_functions(
     setup: object, workload: Callable[..., Any], check: Callable[..., Any] | None
 ) -> None:
-    for part, function in {"setup": setup, "workload": workload, "check": check}.items():
+    functions = {"setup": setup, "workload": workload}
+    if check is not None:
+        functions["check"] = check
+    for part, function in functions.items():
+        if not callable(function):
+            if inspect.iscoroutine(function):
+                function.close()  # Python would otherwise warn that it was never awaited.
+            raise TypeError(
+                f"the {part} is {function!r}, which is not a function: pass the function itself, "
+                "without parentheses, because the sweep calls it for each run"
+            )
         refuse_generator(part, function)
     if inspect.iscoroutinefunction(setup):
         raise KactorsError("the setup runs outside of the hosts: remove its `async`")

@@ -787,6 +787,14 @@ def test_an_invalid_argument_is_named(options, words):
         sweep_ledger(**options)
 
 
+@pytest.mark.parametrize("part", ["setup", "workload", "check"])
+def test_a_result_in_place_of_a_function_is_refused(part):
+    functions = {"setup": ledger.setup, "workload": ledger.workload, part: asyncio.sleep(0)}
+    words = f"the {part} is <coroutine .*: pass the function itself, without parentheses"
+    with pytest.raises(TypeError, match=words):
+        sweep(**functions)
+
+
 def test_an_asynchronous_setup_is_refused():
     with pytest.raises(KactorsError, match="remove its `async`"):
         sweep(asyncio.sleep, ledger.workload)
