@@ -36,6 +36,21 @@ _READS: Final = 5
 _PUTS: Final = 3
 
 
+def named_port_problem(service: str) -> str:
+    """Describe the mistake in a Service that is written with the name of its port; may be empty.
+
+    Example:
+        >>> named_port_problem("web:http")
+        "`http` is not a port number: write the number of the Service's port, as in `web:80`"
+    """
+    parts = re.fullmatch(r"([^:]+):([a-zA-Z][\w-]*)", service)
+    if parts is None:
+        return ""
+    name, port = parts.groups()
+    remedy = f"write the number of the Service's port, as in `{name}:80`"
+    return f"`{port}` is not a port number: {remedy}"
+
+
 def _name_tuple(names: Iterable[str]) -> tuple[str, ...]:
     return (names,) if isinstance(names, str) and names else tuple(names)
 

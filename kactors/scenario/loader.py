@@ -18,7 +18,6 @@ from difflib import get_close_matches
 from importlib.util import decode_source
 from pathlib import Path
 from types import ModuleType
-from typing import Final
 
 import attrs
 
@@ -30,7 +29,7 @@ from kactors.interpreter import classes
 from kactors.runtime.user_modules import run_as_module
 from kactors.scenario.errors import BrokenFile, InvalidScenario
 from kactors.scenario.manifest_files import UnrepeatableChart
-from kactors.scenario.places import Definition, Places, collected_definitions
+from kactors.scenario.places import ORIGINAL, Definition, Places, collected_definitions
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.etcd_steps import EtcdStep
 from kactors.scenario.script.steps import Step
@@ -45,8 +44,6 @@ from kactors.wire.documents import MalformedDocument, decoded
 _UNEXPECTED = re.compile(r"\b(\w+)\.__init__\(\) got an unexpected keyword argument '(\w+)'")
 #: Older replay files have no REFERENCE, but name their failure in a comment.
 _DIFFERS = re.compile(r"\n# (the end differs from that|The cluster did not end as it does) ")
-#: The comment in which a replay file in YAML names the file of its scenario.
-ORIGINAL: Final = "# Original: "
 #: The source for ``module:NAME``. Its replay files import the module, because a copy of it would
 #: not be part of its package.
 _IMPORTS = """from pathlib import Path

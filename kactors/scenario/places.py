@@ -18,6 +18,8 @@ from kactors.scenario.kustomizations import UncertainOrigin, files_for, is_kusto
 from kactors.scenario.python_lines import lines_in_python
 from kactors.wire.documents import MalformedDocument, read_documents
 
+#: The comment in which a replay file in YAML names the file of its scenario.
+ORIGINAL: Final = "# Original: "
 _FILES_MAX: Final = 2
 
 Keys = tuple[str | int, ...]

@@ -22,7 +22,8 @@ from kactors.cluster.topology import Topology
 from kactors.console.terminal_text import printable
 from kactors.scenario.build import build_id
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.loader import ORIGINAL, LoadedScenario, modules_beside
+from kactors.scenario.loader import LoadedScenario, modules_beside
+from kactors.scenario.places import ORIGINAL
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.token import stable_repr
 from kactors.search.job_files import split_selector

@@ -28,7 +28,7 @@ from kactors.scenario.assertions.client_predicates import FasterThan, Served
 from kactors.scenario.assertions.cluster_predicates import Completed, Ready, RolloutFailed
 from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.assertions.predicates import PodPredicate, Predicate, with_leaves
-from kactors.scenario.clients import Calls
+from kactors.scenario.clients import Calls, named_port_problem
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.known_objects import WORKLOADS
 from kactors.scenario.script.etcd_steps import AnyStep, EtcdStep
@@ -193,6 +193,8 @@ class Targets:
             host, port = parts[1], int(parts[2])
         if "/" not in host:
             return host, port
+        if problem := named_port_problem(text):
+            raise InvalidScenario(f"names {text!r}, but {problem}", literal=text)
         namespace, resource, name = self._reference(host)
         is_service = resource == "services" or (not resource and namespace in self._namespaces)
         if not is_service:

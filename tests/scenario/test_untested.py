@@ -275,6 +275,18 @@ def test_a_forgotten_namespace_is_named():
         assert any(text.endswith(ending) for text in texts), (ending, texts)
 
 
+def test_a_port_that_is_given_by_its_name_is_the_reported_cause():
+    problem = "`http` is not a port number: write the number of the Service's port, as in `{}:80`"
+    outcome = quick(
+        calls=(Calls("web:http"),), goals=(Eventually("served", Served("web"), within=3),)
+    ).run(keep_going=True)
+
+    assert outcome.violations[0].text.endswith(f"in `calls`, {problem.format('web')}")
+    assert f"no call of `web:http` was served: {problem.format('web')}" in outcome.warnings
+    with pytest.raises(InvalidScenario, match=problem.format("default/web")):
+        quick(calls=(Calls("default/web:http"),))
+
+
 def test_a_goal_that_watched_nothing_is_not_judged(misspelt):
     unjudged = [goal.name for goal in misspelt.goals if goal.standing == "not judged"]
     assert unjudged == ["kept", "down", "deleted", "late"]

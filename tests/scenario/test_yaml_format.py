@@ -115,6 +115,18 @@ def test_short_forms_mean_what_python_says():
     assert load(Path("a.yaml"), text=BY_HAND).summary == "A node is lost while web grows."
 
 
+@pytest.mark.parametrize("values", ["{replicaCount: 2}", "[replicaCount: 2]"])
+def test_a_mapping_of_values_for_a_chart_is_referred_to_their_form(values):
+    with pytest.raises(BrokenFile, match=r"set is a mapping: give a list \[KEY=VALUE\], such as"):
+        read(f"{HEADER}workload: [{{path: ., set: {values}}}]")
+
+
+def test_the_name_of_the_original_is_not_part_of_a_description():
+    text = f"# No call was served.\n# Original: port.yaml\n{HEADER}replay: {{seed: 0}}"
+    loaded = load(Path("small.yaml"), text=text)
+    assert (loaded.about, loaded.original) == ("No call was served.", "port.yaml")
+
+
 def test_equal_values_on_one_line_keep_their_own_spelling():
     scenario = read(HEADER + "topology: {pools: {labels: {a: yes, b: true, c: 1.10, d: 1.1}}}")
     labels = dict(scenario.topology.pools[0].labels)

@@ -16,6 +16,7 @@ from kactors.checking.operation import Operation
 from kactors.cluster.traffic import Call, CallOutcome, Traffic, service_named
 from kactors.interpreter import classes
 from kactors.scenario.assertions.predicates import Predicate, Undecided
+from kactors.scenario.clients import named_port_problem
 from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.view import View
 from kactors.scenario.why.calls import api_problem, explain_calls
@@ -170,6 +171,8 @@ def _misdirected_calls(view: View, service: str) -> str:
     if (namespace, name) not in existing:
         return ""
     for called in view.traffic:
+        if called.startswith(f"{service}:") and (problem := named_port_problem(called)):
+            return f"in `calls`, {problem}"
         called_namespace, _, called_name = service_named(called).partition("/")
         if called_name == name and (called_namespace, name) not in existing:
             return (

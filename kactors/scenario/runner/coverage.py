@@ -19,6 +19,7 @@ from kactors.faults.injector import Injector, WithoutEffect
 from kactors.faults.reasons import fault_name, why_no_effect, why_not_started, worth_a_warning
 from kactors.faults.services import VolumeFault
 from kactors.faults.when import At
+from kactors.scenario.clients import named_port_problem
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.early_goals import early_goals
 from kactors.scenario.runner.goal_checker import GoalChecker
@@ -312,7 +313,8 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
             missing = "none was made; give a longer chaos_s"
             if was_called:
                 missing = f"no pod answered on port {port}; check the Service's selector and ports"
-        text = f"no call of `{calls.service}` was served: {missing}"
+        problem = named_port_problem(calls.service) or missing
+        text = f"no call of `{calls.service}` was served: {problem}"
         yield f"calls {calls.service}", Notice("nothing-served", text, client=calls.service)
     for load in environment.scenario.load:
         samples = (sample.load.get(load.name) for sample in environment.timeline.samples)

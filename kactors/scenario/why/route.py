@@ -26,6 +26,7 @@ from kactors.faults.when import matches, matches_address, may_cross
 from kactors.node.proxy.dataplane import NETWORK_ACTOR, Attempt
 from kactors.node.proxy.obstacle import Obstacle, Stop
 from kactors.node.runtime.addresses import declares, ports_of
+from kactors.scenario.clients import named_port_problem
 from kactors.scenario.places import Keys
 from kactors.scenario.why.containers import FIX_PROGRAM, container_end
 from kactors.scenario.why.explanation import Cause, Explanation
@@ -264,6 +265,8 @@ class Route:
         """Return why the name did not exist at the time of the call; None if it should have."""
         records, (namespace, name), service = self._records, self.service, self._stored
         if not service:
+            if problem := named_port_problem(self._call.name):
+                return self._link(problem)
             gone = absence(records, ("services", namespace, name), self._at_s)
             if records.history("namespaces", "", namespace):
                 text = f"there is no Service {name} in namespace {namespace}"

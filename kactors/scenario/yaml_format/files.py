@@ -18,7 +18,7 @@ from kactors.errors import KactorsError
 from kactors.interpreter import classes
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.manifest_files import leaves_of
-from kactors.scenario.places import Definition, note_definition
+from kactors.scenario.places import ORIGINAL, Definition, note_definition
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.yaml_format.records import Field, Record, in_yaml_terms
 from kactors.scenario.yaml_format.values import (
@@ -139,7 +139,11 @@ def _leading_comment(place: Place) -> str:
     """Return the comment above a document, which describes it as a docstring does."""
     above = reversed(place.lines[: place.document.line - 1])
     comment = takewhile(lambda line: line.startswith("#") or not line.strip(), above)
-    lines = [line[1:].strip() for line in comment if "yaml-language-server" not in line]
+    lines = []
+    for line in comment:
+        is_for_tools = "yaml-language-server" in line or line.startswith(ORIGINAL)
+        if not is_for_tools:
+            lines.append(line[1:].strip())
     return "\n".join(reversed(lines))
 
 

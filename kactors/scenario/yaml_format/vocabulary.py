@@ -179,12 +179,24 @@ class _Objects(Form):
         return {"anyOf": [{"type": "array", "items": item}, item]}
 
 
+class _ChartValue(Text):
+    """A value for a chart, as ``KEY=VALUE``."""
+
+    def read(self, value: Any, place: Place) -> str:
+        """Return the text."""
+        if isinstance(value, dict):
+            raise place.refuse(value, "give a list [KEY=VALUE], such as [replicaCount=2]")
+        return super().read(value, place)
+
+
 @cache
 def _manifest_path() -> Record:
     """Return the form of a call of `manifests` with one path."""
     beside = Converted(Text(), _beside_file)
     path = Field("path", "path", beside, True, description="a file, a folder or a chart")
-    options = record_of(names.manifests, paths=None, values=ListOf(beside), set=ListOf(Text()))
+    options = record_of(
+        names.manifests, paths=None, values=ListOf(beside), set=ListOf(_ChartValue())
+    )
     return Record(
         "path",
         lambda arguments, _place: names.manifests(arguments.pop("path"), **arguments),

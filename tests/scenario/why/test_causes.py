@@ -1300,6 +1300,10 @@ NAMES = {
         lost_calls("db.kube-system", *DB),
         "there is no Service db in namespace kube-system; did you mean namespace default?",
     ),
+    "port given by its name": (
+        lost_calls("db:http", *DB),
+        "`http` is not a port number: write the number of the Service's port, as in `db:80`",
+    ),
     "name outside of the cluster": (
         lost_calls("api.example.com"),
         (
