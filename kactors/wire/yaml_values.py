@@ -116,6 +116,8 @@ def _error_with_cause(problem: yaml.MarkedYAMLError, text: str) -> str:
             )
         if "cannot start any token" in message and "\t" in line[: mark.column + 1]:
             return f"this is not valid YAML: {message}: a tab indents this line, use spaces"
+        if "cannot start any token" in message and line[mark.column :].startswith("@"):
+            return f"this is not valid YAML: {message}: quote a value that begins with '@'"
         if not "\n".join(lines[mark.line :]).strip():
             return (
                 f"this is not valid YAML: {message}: the text ends too early, it may have been "

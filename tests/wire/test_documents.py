@@ -112,6 +112,7 @@ def test_merged_keys_count_in_the_order_in_which_they_stand() -> None:
         ('{"a": [1,\n', "the text ends too early, it may have been cut off", 2),
         ('{"a": 1,\n"b": 1,\n"a": 2}', "the key 'a' stands there twice", 3),
         ("a: 1\nb:\n\tc: 1", "a tab indents this line", 3),
+        ("a: 1\nb: {drain: @pod:app=web}", "quote a value that begins with '@'", 2),
         ("a: 1\nb: x\x00", "the control character U\\+0000", 2),
         ("a: 1\n\ufeffb: 2", "put '---' between them", 2),
         ("{}\n---\n# c\n  a: 'b\n", "it may have been cut off", 5),
