@@ -14,14 +14,16 @@ from kactors.api.placement import tolerates
 from kactors.resilience.diagnosis.causes import evicted_at_once
 from kactors.resilience.diagnosis.connections import failing_connections
 from kactors.resilience.diagnosis.containers import wrong_containers
+from kactors.resilience.diagnosis.dump_references import missing_from_dump
 from kactors.resilience.diagnosis.probes import wrong_probes
 from kactors.resilience.diagnosis.references import is_own_name, wrong_references
 from kactors.resilience.diagnosis.replacement import hindered_replacements
 from kactors.resilience.inputs.custom_resources import title_of
-from kactors.resilience.inputs.release import Release, Workload
+from kactors.resilience.inputs.release import Release, Workload, identity_of
 from kactors.resilience.inputs.webhooks import Webhook, all_webhooks
 from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.events import DRAINS, LOSSES
+from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.real_programs import diagnose_program
 from kactors.resilience.runs.trial import Trial
 from kactors.resilience.terms import INSTALL, Cause, Diagnosis, Fix, Severity
@@ -45,8 +47,24 @@ def diagnose_workloads(trial: Trial) -> Iterator[Diagnosis]:
         yield from _unreachable_webhook(release, webhook)
         yield from _blocked_servers(trial, webhook)
     yield from _idle_autoscalers(release)
-    yield from wrong_references(release)
+    yield from _missing_references(trial.installation)
     yield from failing_connections(release)
+
+
+def _missing_references(installation: Installation) -> Iterator[Diagnosis]:
+    """Yield the names that lead nowhere; what a dump shows replaces a guess from the name."""
+    certain = list(missing_from_dump(installation))
+    yield from certain
+    dump = installation.cluster.dump
+    dumped_claims = {*map(identity_of, dump.of("PersistentVolumeClaim"))} if dump else set()
+    for guess in wrong_references(installation.release):
+        if guess.cause is Cause.MISSING_OBJECT:
+            kind, _, name = guess.detail.partition("/")
+            exists = (kind, namespace_of(guess.subject), name) in dumped_claims
+            reported = [other.detail for other in certain if other.subject is guess.subject]
+            if exists or guess.detail in reported:
+                continue
+        yield guess
 
 
 def _tolerated_cordon(trial: Trial, workload: Workload) -> Iterator[Diagnosis]:

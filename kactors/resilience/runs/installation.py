@@ -248,6 +248,11 @@ class Installation:
         workloads = release.workloads
         yield from deployer_assumptions(self.lifecycle.deployer, is_chart=self.lifecycle.is_chart)
         yield from storage_assumptions([*release.objects, *self.cluster.objects])
+        if namespaces := self._new_namespaces():
+            yield (
+                "The deployer creates these Namespaces, which the dump lacks: "
+                f"{listed(namespaces)}."
+            )
         if scaled := [workload.label for workload in workloads if workload.autoscaler]:
             yield f"Without load, autoscalers stay at their minReplicas: {listed(scaled)}."
         if jobs := [job.label for job in release.jobs if self.is_simulated(job)]:
@@ -278,6 +283,15 @@ class Installation:
         if undeclared:
             yield f"These ports are open, though not declared: {listed(undeclared)}."
         yield from self._sentences_about_placement()
+
+    def _new_namespaces(self) -> list[str]:
+        """Return the made-up Namespaces that the user's cluster is known to lack."""
+        dump = self.cluster.dump
+        if dump is None or not dump.of("Namespace"):
+            return []
+        existing = set(map(name_of, dump.of("Namespace")))
+        made_up = filter(is_stand_in, self.release.of_kind("Namespace"))
+        return [name for name in map(name_of, made_up) if name not in existing]
 
     def _sentences_about_placement(self) -> Iterator[str]:
         workloads = self.release.workloads

@@ -64,12 +64,14 @@ class Cluster:
         description: its size and origin, as a sentence.
         objects: the StorageClasses and PriorityClasses of the user's cluster.
         is_given: whether it is the user's own, so that a lack of room is the user's problem.
+        dump: all that is known about the user's cluster; None if the cluster is sized to fit.
     """
 
     topology: Topology
     description: str
     objects: tuple[Object, ...] = ()
     is_given: bool = False
+    dump: Dump | None = attrs.field(default=None, repr=False, eq=False)
 
     @property
     def nodes(self) -> list[Node]:
@@ -273,7 +275,7 @@ def like_dump(dump: Dump, release: Release) -> Cluster:
     text = f"{count} nodes of the dump, as n1 to n{len(chosen)}, in {counted(len(zones), 'zone')}"
     classes = (*dump.of("StorageClass"), *dump.of("PriorityClass"))
     own = tuple(obj for obj in classes if not name_of(obj).startswith("system-"))
-    return Cluster(topology, text, own, is_given=True)
+    return Cluster(topology, text, own, is_given=True, dump=dump)
 
 
 def _is_pod_of(workload: Workload, pod: Object) -> bool:
