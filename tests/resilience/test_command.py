@@ -130,3 +130,12 @@ def test_the_help_and_the_reference_know_every_event_and_cause():
 def test_a_report_on_standard_output_is_not_mixed_with_the_table():
     output = kactors("run web.yaml --event drain --no-fixes --junit -").stdout
     assert ET.fromstring(output).findall(".//testcase[failure]")
+
+
+@pytest.mark.slow
+@small_cluster()
+def test_advice_shows_the_conditions_of_its_fix():
+    Path("web.yaml").write_text(as_yaml(MISTAKES["no_pre_stop_delay"].objects()))
+    output = " ".join(kactors("run web.yaml --kubernetes 1.28 --event rollout -j 1").stdout.split())
+    assert "1. [advice] " in output
+    assert "preStop hook. The image needs a sleep program, which distroless images lack." in output

@@ -113,7 +113,7 @@ def _pre_stop_delay(installation: Installation, workload: Workload) -> Fix:
     hook: Object = {"sleep": {"seconds": HOOK_S}}
     if installation.cluster.topology.minor < _SLEEP_SINCE:
         hook = {"exec": {"command": ["sleep", str(HOOK_S)]}}
-        caveats.append("The image needs a sleep program.")
+        caveats.append("The image needs a sleep program, which distroless images lack.")
     called = [port.served_by(workload)[0] for port in installation.release.ports_of(workload)]
     hooks = {}
     # A hook that does more than sleep is replaced only if no other container can be to blame.

@@ -48,8 +48,9 @@ def finding_lines(result: Result) -> Iterator[str]:
         if not (was_brief and first.is_brief):
             yield ""
         if was_brief := first.is_brief:
-            has_fix = any(finding.fix for finding in group)
-            fix = f" {wording.fix_text(result, group)}" if has_fix else ""
+            fix = ""
+            if any(finding.fix for finding in group):
+                fix = f" {wording.fix_text(result, group)} {wording.caveats(result, group)}"
             yield from _wrapped(f"{wording.heading(group)}.{fix}", f"{number}. ")
         else:
             yield from _wrapped(wording.heading(group), f"{number}. ")
