@@ -12,6 +12,7 @@ from click.testing import CliRunner
 from kactors.cli.chaos import run_release
 from kactors.cli.main import main
 from kactors.resilience.check import Check
+from kactors.resilience.inputs.lifecycle import DUMP_COMMAND
 from kactors.resilience.patches import as_yaml
 from kactors.resilience.report import page, text
 from kactors.resilience.runs.events import ALL_EVENTS
@@ -139,3 +140,15 @@ def test_advice_shows_the_conditions_of_its_fix():
     output = " ".join(kactors("run web.yaml --kubernetes 1.28 --event rollout -j 1").stdout.split())
     assert "1. [advice] " in output
     assert "preStop hook. The image needs a sleep program, which distroless images lack." in output
+
+
+@pytest.mark.parametrize("content", [EXAMPLE, "", "a: 1", "- 1"])
+def test_errors_about_a_dump_recommend_the_command_for_charts(content):
+    Path("dump.yaml").write_text(content)
+    assert DUMP_COMMAND in kactors("run web.yaml --cluster dump.yaml").stderr
+
+
+def test_the_help_and_the_guide_have_the_same_command_for_a_dump():
+    assert DUMP_COMMAND.replace(" ", "") in "".join(kactors("run --help").stdout.split())
+    guide = REFERENCE.parent / "guides" / "charts_in_ci.md"
+    assert DUMP_COMMAND in guide.read_text(encoding="utf-8")

@@ -31,7 +31,7 @@ from kactors.api.objects import Object
 
 #: The number of objects between two reports of progress.
 _PROGRESS_EVERY: Final = 5_000
-#: The command that error messages recommend.
+#: The command that error messages recommend by default.
 _DUMP_COMMAND: Final = "kubectl get nodes,pods,deployments,pdb,pv,pvc -A -o yaml"
 #: Ignored kinds that the summary does not mention, because nobody expects them to matter.
 _UNMENTIONED_KINDS: Final = frozenset(
@@ -52,11 +52,13 @@ class Dump:
         objects: the kept objects by kind, in the order of the input.
         left_out: the number of ignored objects, by kind.
         notes: further sentences for the summary, such as what was assumed for missing data.
+        command: the command that error messages recommend for writing a dump.
     """
 
     objects: dict[str, list[Object]] = attrs.field(factory=dict)
     left_out: Counter[str] = attrs.field(factory=Counter)
     notes: list[str] = attrs.field(factory=list)
+    command: str = attrs.field(default=_DUMP_COMMAND, init=False, repr=False, eq=False)
     #: The index of each object in its list of `objects`, by kind, namespace and name.
     _places: dict[tuple[str, str, str], int] = attrs.field(factory=dict, repr=False, eq=False)
     #: The number of objects that have replaced an earlier one.
@@ -74,7 +76,7 @@ class Dump:
             BadDump: there are none.
         """
         if not self.of("Node"):
-            raise BadDump(f"the dump has no nodes: write one with '{_DUMP_COMMAND}'")
+            raise BadDump(f"the dump has no nodes: write one with '{self.command}'")
         return self.of("Node")
 
     def add(self, obj: Any, place: str = "") -> None:
@@ -93,7 +95,7 @@ class Dump:
         if not isinstance(obj, dict):
             raise BadDump(
                 f"{prefix}this is {_describe_value(obj)}, not a Kubernetes object: give the output "
-                f"of '{_DUMP_COMMAND}'"
+                f"of '{self.command}'"
             )
         kind, items = obj.get("kind"), obj.get("items")
         # kubectl prints the keys in alphabetical order, so a truncated list has items but lacks the
@@ -103,7 +105,7 @@ class Dump:
         if not isinstance(kind, str) or not kind:
             raise BadDump(
                 f"{prefix}this is not a Kubernetes object, as it has no kind: give the output of "
-                f"'{_DUMP_COMMAND}'"
+                f"'{self.command}'"
             )
         if isinstance(items, list):
             version = obj.get("apiVersion")
@@ -166,19 +168,23 @@ def _describe_value(value: Any) -> str:
 
 
 def read_dump(
-    *places: str | Path | BinaryIO, on_progress: Callable[[int], None] | None = None
+    *places: str | Path | BinaryIO,
+    on_progress: Callable[[int], None] | None = None,
+    command: str = _DUMP_COMMAND,
 ) -> Dump:
     """Read the objects of a cluster from some files.
 
     Args:
         places: paths, ``-`` for standard input, or open binary files; may be compressed.
         on_progress: called at intervals with the number of objects read.
+        command: the command that error messages recommend, for the kinds that the caller uses.
 
     Raises:
         BadDump: a file is not a dump.
         OSError: the file cannot be read.
     """
     dump = Dump()
+    dump.command = command
     count = 0
     for source in places:
         data, name = _read_source(source)
@@ -191,7 +197,7 @@ def read_dump(
         problem = "the input has no objects"
         if dump.left_out:
             problem = f"the input has no nodes or pods, only {', '.join(sorted(dump.left_out))}"
-        raise BadDump(f"{problem}: write a dump with '{_DUMP_COMMAND}'")
+        raise BadDump(f"{problem}: write a dump with '{command}'")
     return dump
 
 

@@ -132,7 +132,8 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
     "cluster": click.option(
         "--cluster",
         type=_FILE,
-        help="Use the nodes in this output of `kubectl get nodes,pods,sc -A -o yaml`.  "
+        help="Use the nodes and classes in this output of "
+        "`kubectl get nodes,pods,pv,storageclasses,priorityclasses,runtimeclasses -A -o yaml`.  "
         "[default: a cluster that is sized to fit]",
     ),
     "custom_resources": click.option(

@@ -55,6 +55,10 @@ _REMEDIES: Final = {
 }
 #: The kinds whose deletion loses data.
 STORES: Final = ("Namespace", "PersistentVolumeClaim")
+#: Writes a dump for ``--cluster``. The option's help and the guide show the same command.
+DUMP_COMMAND: Final = (
+    "kubectl get nodes,pods,pv,storageclasses,priorityclasses,runtimeclasses -A -o yaml"
+)
 
 
 @attrs.frozen(eq=False, kw_only=True)
@@ -294,7 +298,7 @@ def dump_at(path: Path | None) -> Dump | None:
 
 @lru_cache(maxsize=1)
 def _dump_of(path: Path, *_version: object) -> Dump:
-    return read_dump(path)
+    return read_dump(path, command=DUMP_COMMAND)
 
 
 def cluster_objects(dump: Dump | None) -> list[Object]:
