@@ -50,7 +50,8 @@ from kactors.resilience.report.sarif import sarif
 from kactors.resilience.runs.events import CHANGES
 from kactors.resilience.terms import Diagnosis
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.manifest_files import Source, parse_source
+from kactors.scenario.kustomizations import is_kustomization
+from kactors.scenario.manifest_files import Source, chart_at, parse_source
 from kactors.scenario.manifest_rendering import ChartOptions
 from kactors.scenario.path_kinds import STDIN
 
@@ -231,7 +232,33 @@ def read_path(path: Path, options: Mapping[str, Any], scratch: Callable[[], Path
         data = sys.stdin.buffer.read() if path == STDIN else path.read_bytes()
         source = parse_source(data, "standard input" if path == STDIN else str(path))
         return Reading(source, chart_options, chart_options.namespace)
-    return read_release(path, chart_options, options["release"] or "", options["charts"], scratch)
+    choice = options["release"] or ""
+    try:
+        return read_release(path, chart_options, choice, options["charts"], scratch)
+    except InvalidScenario as problem:
+        # Templates and values are not manifests, so an error about their syntax would mislead.
+        if advice := _chart_part_advice(path):
+            raise InvalidScenario(advice) from problem
+        raise
+
+
+def _chart_part_advice(path: Path) -> str:
+    """Return what to give in place of a chart's templates or values; empty for other paths."""
+    if not path.exists() or chart_at(path) or is_kustomization(path):
+        return ""
+    # The path as typed gives the shorter message, but the working directory may be in the chart.
+    absolute = path.resolve()
+    for folder in (path, *path.parents, absolute, *absolute.parents):
+        if folder.name == "templates" and chart_at(folder.parent):
+            return (
+                f"{path} is only a part of a Helm chart: give the chart's folder, {folder.parent}"
+            )
+    if path.is_file() and "values" in path.name and chart_at(path.parent):
+        return (
+            f"{path} has the values of a Helm chart: give the chart's folder, {path.parent}, and "
+            "any further values files with --values"
+        )
+    return ""
 
 
 def chart_options_of(options: Mapping[str, Any]) -> ChartOptions:

@@ -152,3 +152,16 @@ def test_the_help_and_the_guide_have_the_same_command_for_a_dump():
     assert DUMP_COMMAND.replace(" ", "") in "".join(kactors("run --help").stdout.split())
     guide = REFERENCE.parent / "guides" / "charts_in_ci.md"
     assert DUMP_COMMAND in guide.read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize("part", ["templates", "templates/web.yaml", "values.yaml"])
+@pytest.mark.parametrize("command", ["run {}", "run web.yaml --from {}"])
+def test_a_part_of_a_chart_is_an_error_that_names_its_folder(command, part):
+    Path("shop/templates").mkdir(parents=True)
+    Path("shop/Chart.yaml").write_text("apiVersion: v2\nname: shop\nversion: 1.0.0\n")
+    Path("shop/values.yaml").write_text("replicas: 2\n")
+    Path("shop/templates/web.yaml").write_text(
+        EXAMPLE.replace(": 2\n", ": {{ .Values.replicas }}\n")
+    )
+    result = kactors(command.format(f"shop/{part}"))
+    assert (result.exit_code, "give the chart's folder, shop" in result.stderr) == (2, True)
