@@ -140,6 +140,16 @@ def test_advice_shows_the_conditions_of_its_fix():
     output = " ".join(kactors("run web.yaml --kubernetes 1.28 --event rollout -j 1").stdout.split())
     assert "1. [advice] " in output
     assert "preStop hook. The image needs a sleep program, which distroless images lack." in output
+    assert "--patches DIR writes the fixes." in output
+
+
+@pytest.mark.slow
+@small_cluster()
+def test_patches_are_not_recommended_to_somebody_who_has_asked_for_them():
+    Path("web.yaml").write_text(as_yaml(MISTAKES["no_pre_stop_delay"].objects()))
+    output = " ".join(kactors("run web.yaml --event rollout --patches fixed -j 1").stdout.split())
+    assert "With all fixes together" in output
+    assert "--patches DIR" not in output
 
 
 @pytest.mark.parametrize("content", [EXAMPLE, "", "a: 1", "- 1"])

@@ -1036,3 +1036,17 @@ def test_a_failed_hook_is_explained_by_its_own_pod_and_not_by_one_with_a_similar
     add_job(web, "web", pod={"affinity": affinity}, hook="pre-install")
     ((_, failure),) = check(web).trial.failures
     assert "didn't match pod affinity rules" in failure.text
+
+
+@pytest.mark.slow
+@small_cluster()
+def test_a_claim_may_grow_but_not_shrink():
+    old, new = Web(), Web()
+    for web in (old, new):
+        web.mount("ReadWriteMany")
+    old.objects[-1]["spec"]["resources"]["requests"]["storage"] = "2Gi"
+    (finding,) = check(new, "helm-upgrade", old=old).findings
+    assert finding.title == (
+        "the upgrade lowers spec.resources.requests.storage of PersistentVolumeClaim web, which "
+        "can only grow"
+    )

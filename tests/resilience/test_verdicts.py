@@ -241,7 +241,7 @@ def test_a_time_limit_before_the_first_run_is_an_error_in_junit(tmp_path):
     assert (done.exit_code, "<error" in done.stdout) == (3, True)
 
 
-def press_ctrl_c(*_):
+def press_ctrl_c(*_, **_options):
     signal.raise_signal(signal.SIGINT)
     return ()
 

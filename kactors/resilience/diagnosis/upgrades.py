@@ -36,6 +36,8 @@ _FIXED: Final = {
     "StatefulSet": ("selector", "serviceName", "volumeClaimTemplates", "podManagementPolicy"),
     "PersistentVolumeClaim": ("accessModes", "storageClassName", "volumeMode", "volumeName"),
 }
+#: The API server names this field of a PVC only if it gets smaller.
+_CLAIM_SIZE: Final = "spec.resources.requests.storage"
 
 
 def diagnose_upgrades(trial: Trial) -> Iterator[Diagnosis]:
@@ -80,7 +82,7 @@ def _immutable(trial: Trial, event: str, failure: Failure) -> Diagnosis:
         differing = [n for n in _FIXED[kind] if pair[0]["spec"].get(n) != pair[1]["spec"].get(n)]
         fields = [f"spec.{name}" for name in differing] or fields
     verb = "rollback" if event == ROLLBACK else "upgrade"
-    title = f"the {verb} changes {listed(fields)} of {kind} {key[2]}, which is immutable"
+    title = f"the {verb} {_forbidden_change(f'{kind} {key[2]}', fields)}"
     if has_sync_option(subject, "Replace=true"):
         title += ": Replace=true also drops the values that the cluster has set"
     elif event == ROLLOUT:
@@ -122,6 +124,17 @@ def _immutable(trial: Trial, event: str, failure: Failure) -> Diagnosis:
         replaces=OF_ROLLOUTS,
         detail=as_field(fields),
     )
+
+
+def _forbidden_change(name: str, fields: list[str]) -> str:
+    """Return a predicate that says which fields of an object change, and why they must not."""
+    immutable = [path for path in fields if path != _CLAIM_SIZE]
+    clauses = []
+    if immutable:
+        clauses.append(f"changes {listed(immutable)} of {name}, which is immutable")
+    if _CLAIM_SIZE in fields:
+        clauses.append(f"lowers {_CLAIM_SIZE} of {name}, which can only grow")
+    return ", and ".join(clauses)
 
 
 def _kept(new: Object, old: Object, fields: list[str]) -> Fix | None:

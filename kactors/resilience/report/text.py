@@ -40,18 +40,19 @@ def table_lines(result: Result) -> Iterator[str]:
     yield from wording.regressions(result)
 
 
-def finding_lines(result: Result) -> Iterator[str]:
-    """Yield the findings with their fixes, and what they rest on."""
+def finding_lines(result: Result, *, has_patches: bool = False) -> Iterator[str]:
+    """Yield the findings with their fixes, and what they rest on.
+
+    Args:
+        has_patches: whether the user has given ``--patches``, which then needs no mention.
+    """
     was_brief = False
     for number, group in enumerate(result.groups, 1):
         first = group[0]
         if not (was_brief and first.is_brief):
             yield ""
         if was_brief := first.is_brief:
-            fix = ""
-            if any(finding.fix for finding in group):
-                fix = f" {wording.fix_text(result, group)} {wording.caveats(result, group)}"
-            yield from _wrapped(f"{wording.heading(group)}.{fix}", f"{number}. ")
+            yield from _wrapped(_brief_text(result, group), f"{number}. ")
         else:
             yield from _wrapped(wording.heading(group), f"{number}. ")
             yield from (f"   {line}" for line in _details(result, group))
@@ -61,7 +62,9 @@ def finding_lines(result: Result) -> Iterator[str]:
     if values := wording.values_file(result):
         yield from ("The values of all fixes:", *indent(values, "    ").splitlines(), "")
     if outlook := wording.outlook(result):
-        yield from _wrapped(f"{outlook} --patches DIR writes the fixes.")
+        if not has_patches:
+            outlook += " --patches DIR writes the fixes."
+        yield from _wrapped(outlook)
     if result.assumptions:
         yield "Assumptions:"
     for sentence in result.assumptions:
@@ -71,6 +74,14 @@ def finding_lines(result: Result) -> Iterator[str]:
     for warning in result.judgement.accepted_warnings:
         yield from _wrapped(warning.with_id, "accepted: ")
     yield wording.conditions(result)
+
+
+def _brief_text(result: Result, group: Sequence[Finding]) -> str:
+    """Return a finding as one paragraph, with its fix and the conditions of that fix."""
+    text = f"{wording.heading(group)}."
+    if any(finding.fix for finding in group):
+        text += f" {wording.fix_text(result, group)} {wording.caveats(result, group)}"
+    return text
 
 
 def _wrapped(text: str, prefix: str = "") -> list[str]:
