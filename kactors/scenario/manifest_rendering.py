@@ -41,6 +41,12 @@ _QUOTED_INPUT: Final = re.compile(
     r"|\[[\d ]+\](?= has invalid utf8)|(?<=invalid utf8 bytes : ).*"
     r'|(?<=--set data: key ").*(?=" has no value)'
 )
+#: helm's error for a part of ``--set`` without ``=``. The part may be the end of a password.
+_NO_VALUE: Final = f'--set data: key "{REDACTED}" has no value'
+_SET_ADVICE: Final = (
+    "Commas separate the parts of --set, and each part needs the form KEY=VALUE. Escape a comma "
+    "in a value with a backslash, as in --set 'hosts=a\\,b'."
+)
 #: What helm prints before the manifests when it pulls a chart or dependencies, or in a dry run.
 _PREAMBLE: Final = re.compile(
     rb"\A(?:Pulled: |Getting updates for |Hang tight while |Saving \d+ charts|Dependency \S+ did "
@@ -244,6 +250,8 @@ def output_of(
     if result.returncode:
         text = _QUOTED_INPUT.sub(REDACTED, result.stderr.decode(errors="replace"))
         lines = [line for line in text.strip().splitlines() if not _NOISE.search(line)]
+        if _NO_VALUE in text:
+            lines.append(_SET_ADVICE)
         raise RenderingRefused(
             "\n".join((f"`{name}` did not render {path}:", *lines[-_ERROR_LINES:]))
         )

@@ -175,3 +175,15 @@ def test_a_part_of_a_chart_is_an_error_that_names_its_folder(command, part):
     )
     result = kactors(command.format(f"shop/{part}"))
     assert (result.exit_code, "give the chart's folder, shop" in result.stderr) == (2, True)
+
+
+@pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
+def test_a_setting_without_a_value_is_explained_but_not_shown():
+    Path("shop/templates").mkdir(parents=True)
+    Path("shop/Chart.yaml").write_text("apiVersion: v2\nname: shop\nversion: 1.0.0\n")
+    Path("shop/templates/web.yaml").write_text(EXAMPLE)
+    result = kactors("run shop --set password=open,sesame")
+    assert result.exit_code == 2
+    assert "each part needs the form KEY=VALUE" in result.stderr
+    assert r"--set 'hosts=a\,b'" in result.stderr
+    assert "sesame" not in result.output + result.stderr
