@@ -208,7 +208,7 @@ def test_a_package_that_kactors_shares_is_named_if_the_raft_brings_its_own(tmp_p
 
     raft = load_variant(tmp_path, monkeypatch, glue=glue)
 
-    assert any(text.endswith("and not their own: msgpack") for text in raft.limits)
+    assert any("and not their own: msgpack. If the versions" in text for text in raft.limits)
 
 
 def test_an_exception_crosses_rpc_although_another_module_reduces_it(tmp_path, monkeypatch):
