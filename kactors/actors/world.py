@@ -400,7 +400,8 @@ class World:
             minute 2
             ring
         """
-        if isinstance(seconds, str):
+        given: object = seconds  # callers without a type checker may pass anything
+        if isinstance(given, str):
             raise TypeError(f"run_for has got {seconds!r}: give a number of seconds, such as 5")
         with probing(self.probes):
             self.simulation.run_for(seconds)
