@@ -273,8 +273,14 @@ def test_a_goal_about_a_built_in_kind_is_kept_to_be_checked_or_refused(kind: str
 @pytest.mark.parametrize(
     ("changes", "reason"),
     [
-        ({"faults": FaultPlan((TornWrite("m1", start=At(0), end=For(1)),))}, "faults started"),
-        ({"goals": (Always("one leader", NoTwoLead()),)}, "goals was judged"),
+        (
+            {"faults": FaultPlan((TornWrite("m1", start=At(0), end=For(1)),))},
+            "faults started: check their starts and targets",
+        ),
+        (
+            {"goals": (Always("one leader", NoTwoLead()),)},
+            "goals was judged: check the names in them",
+        ),
     ],
 )
 def test_a_run_without_any_of_its_faults_or_goals_has_tested_nothing(
