@@ -326,7 +326,9 @@ def test_only_a_whole_campaign_with_evidence_may_become_a_baseline():
     for lack in ({"complete": False}, {"plans": {}}):
         assert attrs.evolve(result, **lack).why_incomplete == "not all plans were run"
     coverage = result.coverage.requiring(fault_took_effect(observed=False))
-    assert attrs.evolve(result, coverage=coverage).why_incomplete.endswith("had an effect")
+    assert attrs.evolve(result, coverage=coverage).why_incomplete.startswith(
+        "none of the faults had an effect"
+    )
 
 
 def test_ctrl_c_after_the_last_run_does_not_lose_the_result(tmp_path, monkeypatch):

@@ -47,6 +47,7 @@ def view_with(**fields):
     defaults = {"now_s": 10, "since_s": 0, "until_s": 10, "records": None, "traffic": {}}
     view = Mock(**defaults | {"histories": {}} | fields)
     view.cluster.world.time, view.clock.seconds = 10, lambda at_ns: at_ns / 1e9
+    view.known.names.return_value = ()
     return view
 
 

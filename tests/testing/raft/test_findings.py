@@ -101,7 +101,7 @@ def test_a_known_text_matches_the_rule_and_not_the_details_or_a_warning(passed):
     judgement = verdict_of(went_on, known=["ONE candidate", "twice"])
 
     assert (judgement.verdict, judgement.accepted_findings) == ("held", went_on.accepted_findings)
-    assert "--known twice matches no failure" in judgement.warnings
+    assert "--known twice matches no failure; correct or remove it" in judgement.warnings
     assert verdict_of(failed, known=["twice"]).verdict == "violated"
     assert verdict_of(passed, known=["candidate"], checks=[went_on]).accepted_findings
     assert not KnownText("candidate").matches(summary_of(TWO_VOTES), "warning")
