@@ -24,7 +24,7 @@ class RaftCheck(StrEnum):
 
     @property
     def is_of_progress(self) -> bool:
-        """Whether a violation means that the cluster as a whole gets nowhere."""
+        """True if a violation means that the cluster as a whole makes no progress."""
         return False
 
 

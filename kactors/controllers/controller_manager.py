@@ -324,7 +324,7 @@ class ControllerManager(Actor):
 
     @property
     def awaits_renewal(self) -> bool:
-        """Whether the guard refuses writes although no renewal has failed, as after a pause."""
+        """True if the guard refuses writes although no renewal has failed, as after a pause."""
         return self._elector.awaits_renewal(self.life.system.now())
 
     def _on_new_leader(self, leader: str) -> None:

@@ -395,7 +395,7 @@ class ReplicaClient:
         raise self._time_is_up(call)
 
     def _learn_addresses(self, addresses: Sequence[tuple[str, str]]) -> None:
-        """Tell the host's transport the network addresses that a replica has reported."""
+        """Give the host's transport the network addresses that a replica has reported."""
         owner = self._owner
         if addresses and isinstance(owner, Actor | System):
             self._address_book.learn(

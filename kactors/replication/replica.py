@@ -405,7 +405,7 @@ class Replica(Actor, Generic[MachineT]):
 
     @serves
     def on_ask_founding(self, _request: AskFounding) -> Founding:
-        """Tell a starting replica whether, and with whom, this one has founded a group."""
+        """Answer a starting replica whether, and with whom, this one has founded a group."""
         if self._startup.founding is None:
             raise self._busy(self._startup.status)
         return self._startup.founding

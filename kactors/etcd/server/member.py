@@ -207,7 +207,7 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
                 )
 
     def role_changed(self) -> None:
-        """Tell the lease keeper that the role or the leader has changed, and log it."""
+        """Notify the lease keeper that the role or the leader has changed, and log it."""
         raft = self.parts.driver.raft
         self.parts.leases.follow()
         leader = "no member" if raft.leader is None else f"{raft.leader:x}"
@@ -331,7 +331,7 @@ class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
 
     @serves
     def on_has_started(self, request: HasStarted) -> Started:
-        """Tell a member with an empty disk whether it has run before.
+        """Answer whether a member with an empty disk has run before.
 
         Raises:
             MemoryLost: this member cannot know, because it is joining or has lost its own disk.

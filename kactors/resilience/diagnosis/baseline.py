@@ -39,7 +39,7 @@ class Cell(NamedTuple):
 
     @property
     def had_calls(self) -> bool:
-        """Whether clients called the workload."""
+        """True if clients called the workload."""
         return self.share < inf
 
     def compared_with(self, impact: Impact) -> str:

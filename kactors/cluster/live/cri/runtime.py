@@ -151,7 +151,7 @@ class CriRuntime(SimulatedRuntime):
         await self._follower.run()
 
     def _notify_pod_changed(self, pod_uid: str) -> None:
-        """Tell the kubelet, if one has subscribed, that a container or a sandbox has ended."""
+        """Notify the kubelet, if one has subscribed, that a container or a sandbox has ended."""
         if self._notify is not None:
             self._notify(pod_uid)
 
