@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Final, Self
 
 from kactors.runtime.clock import NANOSECONDS, first_ns_at
 from kactors.runtime.errors import raise_as_it_was, require_not_nan
-from kactors.runtime.sim.errors import Cancelled
+from kactors.runtime.sim.errors import Cancelled, SimulationError
 from kactors.runtime.sim.task import Entry, Task
 
 if TYPE_CHECKING:
@@ -232,8 +232,9 @@ class SimCancelScope:
 
     def _arm(self) -> None:
         """Schedule the cancellation at the deadline; cancel at once if it has passed."""
-        host = self.host
+        host, task = self.host, self.task
         assert host is not None
+        assert task is not None
         if self._cancel_called or self._deadline >= NEVER_SECONDS:
             return
         if host.clock.local_ns(self._kernel.now_ns) / NANOSECONDS >= self._deadline:
@@ -241,7 +242,8 @@ class SimCancelScope:
             self.reason = "deadline"
             return
         deadline_ns = first_ns_at(self._deadline)
-        self._entry = self._kernel.at_local(host, deadline_ns, SimCancelScope._on_deadline, self)
+        expire = _refuse_timeout_in_program if task.is_in_program else SimCancelScope._on_deadline
+        self._entry = self._kernel.at_local(host, deadline_ns, expire, self)
 
     def _cancel_timer(self) -> None:
         entry = self._entry
@@ -278,6 +280,21 @@ class SimCancelScope:
         for task in tuple(self.members or ()):
             if task.scope is self:
                 cancel_task(task)
+
+
+def _refuse_timeout_in_program(scope: SimCancelScope) -> None:
+    """End the run at the deadline of a scope that a simulated program has entered.
+
+    The kernel's task runs a whole thread of the program, so its cancellation would kill the
+    program, and not only interrupt the block. A timeout that does not expire is harmless.
+    """
+    scope._entry = None
+    if scope.task is None or scope.task.done:  # the program was killed inside of the block
+        return
+    raise SimulationError(
+        f"a timeout of kactors.runtime has expired in {scope.task!r}, but cannot interrupt a "
+        "program, or a test without the parameter `system`: use asyncio.timeout there"
+    )
 
 
 class CrashedScope(SimCancelScope):

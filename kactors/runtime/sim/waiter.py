@@ -8,7 +8,7 @@ from math import floor
 from typing import TYPE_CHECKING, Any
 
 from kactors.runtime.sim.cancel import NEVER_SECONDS
-from kactors.runtime.sim.errors import Cancelled
+from kactors.runtime.sim.errors import Cancelled, SimulationError
 from kactors.runtime.sim.task import Task
 
 if TYPE_CHECKING:
@@ -65,6 +65,7 @@ class SimWaiter:
 
         Raises:
             ValueError: ``seconds`` is negative or not a number.
+            SimulationError: a simulated program would have to wait.
         """
         kernel = self._kernel
         task = kernel.task or kernel.running()
@@ -79,6 +80,13 @@ class SimWaiter:
             task.waiter = self
             yield
             if self._value is _NOTHING:
+                # A program's own loop resumes a bare `yield` at once, before the time is up.
+                if task.is_in_program and seconds:
+                    raise SimulationError(
+                        "a program, or a test without the parameter `system`, cannot wait for an "
+                        "actor or in `Waiter.wait_for`: send requests from an actor or with "
+                        "`world.call`, and use asyncio's timeouts"
+                    )
                 self._value = late
         return self._value
 

@@ -455,3 +455,26 @@ def test_a_sleep_of_the_runtime_takes_its_time_in_a_test_without_actors(wait):
     simulate(seeds=2, timeout=200)(nap)()
     with pytest.raises(KactorsError, match="has not ended within its `timeout` of 5 s"):
         simulate(seeds=1, timeout=5)(nap)()
+
+
+def test_a_timeout_of_the_runtime_is_refused_when_it_expires_in_a_test_without_actors():
+    naps = []
+
+    async def nap():
+        with runtime.fail_after(5):
+            await asyncio.sleep(naps.pop())
+
+    naps[:] = [1, 1]
+    simulate(seeds=1)(nap)()
+    # A test that is killed and started again would pass with its second nap.
+    naps[:] = [1, 1, 1, 60]
+    with pytest.raises(KactorsError, match=r"has expired in .*: use asyncio\.timeout"):
+        simulate(seeds=1)(nap)()
+
+
+def test_a_waiter_does_not_time_out_early_in_a_test_without_actors():
+    async def wait():
+        await runtime.waiter().wait_for(5, "late")
+
+    with pytest.raises(KactorsError, match=r"cannot wait for an actor or in `Waiter\.wait_for`"):
+        simulate(seeds=1)(wait)()
