@@ -145,9 +145,10 @@ def test_advice_shows_the_conditions_of_its_fix():
 
 @pytest.mark.slow
 @small_cluster()
-def test_patches_are_not_recommended_to_somebody_who_has_asked_for_them():
+@pytest.mark.parametrize("arguments", ["web.yaml --patches fixed", ". --all"])
+def test_patches_are_not_recommended_if_they_are_given_or_refused(arguments):
     Path("web.yaml").write_text(as_yaml(MISTAKES["no_pre_stop_delay"].objects()))
-    output = " ".join(kactors("run web.yaml --event rollout --patches fixed -j 1").stdout.split())
+    output = " ".join(kactors(f"run {arguments} --event rollout -j 1").stdout.split())
     assert "With all fixes together" in output
     assert "--patches DIR" not in output
 

@@ -355,7 +355,7 @@ def _run_release(context: click.Context, path: Path, acceptance: Acceptance) -> 
     with interrupts():  # the verdict stands, so its reports are finished
         write_files(result, options)
         if not is_quiet:
-            echo("\n".join(finding_lines(result, has_patches=bool(options["patches"]))))
+            echo("\n".join(finding_lines(result, suggests_patches=not options["patches"])))
             if result.judgement.headline not in headlines:  # the search was interrupted
                 echo(f"{result.name}: {result.judgement.headline}")
     return result.judgement.exit_status

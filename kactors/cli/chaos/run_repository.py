@@ -55,7 +55,8 @@ def run_repository(context: click.Context, root: Path, acceptance: Acceptance) -
         """Print the result of one application."""
         if is_shown:
             line.clear()
-            echo("\n".join((*table_lines(result), *finding_lines(result), "")))
+            findings = finding_lines(result, suggests_patches=False)  # --all refuses the option
+            echo("\n".join((*table_lines(result), *findings, "")))
 
     survey = Survey(root, options, look, show)
     try:

@@ -40,11 +40,11 @@ def table_lines(result: Result) -> Iterator[str]:
     yield from wording.regressions(result)
 
 
-def finding_lines(result: Result, *, has_patches: bool = False) -> Iterator[str]:
+def finding_lines(result: Result, *, suggests_patches: bool = True) -> Iterator[str]:
     """Yield the findings with their fixes, and what they rest on.
 
     Args:
-        has_patches: whether the user has given ``--patches``, which then needs no mention.
+        suggests_patches: False if the user has given ``--patches`` already, or cannot give it.
     """
     was_brief = False
     for number, group in enumerate(result.groups, 1):
@@ -62,7 +62,7 @@ def finding_lines(result: Result, *, has_patches: bool = False) -> Iterator[str]
     if values := wording.values_file(result):
         yield from ("The values of all fixes:", *indent(values, "    ").splitlines(), "")
     if outlook := wording.outlook(result):
-        if not has_patches:
+        if suggests_patches:
             outlook += " --patches DIR writes the fixes."
         yield from _wrapped(outlook)
     if result.assumptions:
