@@ -7,3 +7,11 @@ Data flows through `inputs`, `runs`, `diagnosis`, `fixes` and `report`. An *even
 on each workload. A *diagnosis* names a *cause* in one object and event. A *finding* joins the
 impacts and diagnoses of one cause in one workload, and a *fix* removes it.
 """
+
+from typing import Final
+
+#: Writes a dump for ``--cluster``. It stands here so that the option's help can show it without
+#: importing the check, which is slow.
+DUMP_COMMAND: Final = (
+    "kubectl get nodes,pods,pv,storageclasses,priorityclasses,runtimeclasses -A -o yaml"
+)

@@ -11,8 +11,8 @@ from click.testing import CliRunner
 
 from kactors.cli.chaos import run_release
 from kactors.cli.main import main
+from kactors.resilience import DUMP_COMMAND
 from kactors.resilience.check import Check
-from kactors.resilience.inputs.lifecycle import DUMP_COMMAND
 from kactors.resilience.patches import as_yaml
 from kactors.resilience.report import page, text
 from kactors.resilience.runs.events import ALL_EVENTS

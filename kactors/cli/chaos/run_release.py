@@ -23,6 +23,7 @@ from kactors.console.search_options import JOBS
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.interpreter.garbage import loading_modules
+from kactors.resilience import DUMP_COMMAND
 from kactors.search.limits import Limits, TimeUp
 from kactors.system import platforms
 from kactors.system.signals import interrupts
@@ -132,8 +133,7 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
     "cluster": click.option(
         "--cluster",
         type=_FILE,
-        help="Use the nodes and classes in this output of "
-        "`kubectl get nodes,pods,pv,storageclasses,priorityclasses,runtimeclasses -A -o yaml`.  "
+        help=f"Use the nodes and classes in this output of `{DUMP_COMMAND}`.  "
         "[default: a cluster that is sized to fit]",
     ),
     "custom_resources": click.option(

@@ -14,6 +14,7 @@ from kactors.api.patch.merge_patch import apply_merge_patch
 from kactors.api.volume_binding import default_storage_class
 from kactors.cluster.builtin_manifests import zonal_disks
 from kactors.evidence.notice import Notice
+from kactors.resilience import DUMP_COMMAND
 from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.intake import Intake, InvalidObjects, with_namespace
 from kactors.resilience.inputs.prerequisites import (
@@ -55,10 +56,6 @@ _REMEDIES: Final = {
 }
 #: The kinds whose deletion loses data.
 STORES: Final = ("Namespace", "PersistentVolumeClaim")
-#: Writes a dump for ``--cluster``. The option's help and the guide show the same command.
-DUMP_COMMAND: Final = (
-    "kubectl get nodes,pods,pv,storageclasses,priorityclasses,runtimeclasses -A -o yaml"
-)
 
 
 @attrs.frozen(eq=False, kw_only=True)
