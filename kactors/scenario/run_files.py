@@ -28,7 +28,7 @@ def with_fault_plan(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, 
     Raises:
         InvalidScenario: the file contains no faults.
     """
-    from kactors.scenario.chaos_manifests import read_fault_file
+    from kactors.scenario.chaos_manifests.reader import left_out_warnings, read_fault_file
 
     scenario = loaded.scenario
     try:
@@ -38,16 +38,7 @@ def with_fault_plan(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, 
         changed = attrs.evolve(scenario, faults=fault_file.plan)
     except KactorsError as problem:
         raise InvalidScenario(f"--fault-plan: {problem}") from problem
-    left_out = [
-        Notice(
-            "ignored-input",
-            f"left out: {note}; remove it from the file of --fault-plan, or accept this warning",
-            input=note,
-            of="fault-plan",
-        )
-        for note in fault_file.ignored
-    ]
-    return attrs.evolve(loaded, scenario=changed), left_out
+    return attrs.evolve(loaded, scenario=changed), left_out_warnings(fault_file)
 
 
 def keep_violations(runner: Runner, environment: RunEnvironment) -> bool:

@@ -370,7 +370,7 @@ def _read_plan(
     if file is None:
         return None, []
     from kactors.errors import KactorsError
-    from kactors.scenario.chaos_manifests import read_fault_file
+    from kactors.scenario.chaos_manifests.reader import left_out_warnings, read_fault_file
 
     try:
         fault_file = read_fault_file(
@@ -378,12 +378,4 @@ def _read_plan(
         )
     except KactorsError as problem:
         raise click.UsageError(f"--fault-plan: {problem}") from problem
-    return fault_file.plan, [
-        Notice(
-            "ignored-input",
-            f"left out: {note}; remove it from the file of --fault-plan, or accept this warning",
-            input=note,
-            of="fault-plan",
-        )
-        for note in fault_file.ignored
-    ]
+    return fault_file.plan, left_out_warnings(fault_file)

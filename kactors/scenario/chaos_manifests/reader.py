@@ -10,6 +10,7 @@ import attrs
 from kactors.api.cron_schedule import MalformedSchedule, parse_schedule
 from kactors.api.manifests import MalformedManifest, manifest_entries
 from kactors.api.other_tools import other_tool_advice
+from kactors.evidence.notice import Notice
 from kactors.faults import FaultPlan, from_yaml
 from kactors.faults.errors import InvalidFaultError
 from kactors.faults.fault import Fault
@@ -55,6 +56,19 @@ class ChaosPlan:
 
     plan: FaultPlan
     ignored: tuple[str, ...]
+
+
+def left_out_warnings(fault_file: ChaosPlan) -> list[Notice]:
+    """Return a warning for each part of the file of ``--fault-plan`` that is ignored."""
+    return [
+        Notice(
+            "ignored-input",
+            f"left out: {note}; remove it from the file of --fault-plan, or accept this warning",
+            input=note,
+            of="fault-plan",
+        )
+        for note in fault_file.ignored
+    ]
 
 
 def read_chaos_manifests(text: str, hosts: Sequence[str], until_s: float) -> ChaosPlan:
