@@ -6,7 +6,7 @@ import os
 import re
 import shutil
 from functools import reduce
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 import orjson
@@ -25,7 +25,6 @@ from kactors.testing.evidence import (
     history_decided,
     history_limits,
 )
-from kactors.testing.maelstrom.advice import with_advice
 from kactors.testing.maelstrom.cluster import Cluster
 from kactors.testing.maelstrom.messages import json_text
 from kactors.testing.maelstrom.nemesis import least_nodes
@@ -33,12 +32,32 @@ from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
     from kactors.checking.events import Event
     from kactors.faults.injector import Counts
     from kactors.testing.maelstrom.settings import Settings
+
+#: The advice for each code of a finding. The checkers say only what has happened, because the
+#: signature by which a replay file recognizes a failure is made from that text. The advice is added
+#: afterwards, and so can change between releases.
+_ADVICE: Final[Mapping[str, str]] = {
+    "availability-too-low": "Answer more requests during faults, or lower --availability",
+    "clients-stalled": "Look in the nodes' logs for a request that was never answered",
+    "duplicate-value": "Check that retries, restarts and other nodes cannot repeat a value",
+    "inconsistent-offsets": "Let the nodes agree on each offset before they use it",
+    "lost-write": "Acknowledge a write only when it is stored, and retry its replication",
+    "no-final-read": "Check that the nodes answer again once the faults have ended",
+    "nonmonotonic-poll": "Return the messages in order, from the requested offset on",
+    "nonmonotonic-send": "Give each message a higher offset than all earlier ones of its log",
+    "operation-never-succeeded": "Check the handler of that request",
+    "poll-skip": "Return a message only when all earlier ones of its log can be returned, too",
+    "unseen-write": "Check that polls return all acknowledged messages",
+    "unsent-value": "Store only the values of requests that were not refused",
+    "wrong-echo": "Answer each request with its own `echo`",
+    "wrong-sum": "Check that each acknowledged addition counts exactly once on every node",
+}
 
 
 @attrs.frozen(kw_only=True)
@@ -130,6 +149,12 @@ class MaelstromOutcome(AcceptingOutcome):
             signature = self.signatures.get(problem, _signature_of(problem))
             add_by_signature(violations, signature, problem)
         return violations
+
+
+def _with_advice(finding: Notice) -> Notice:
+    """Return a finding with the advice for its code, if there is any."""
+    advice = _ADVICE.get(finding.code)
+    return finding if advice is None else finding.reworded(f"{finding}. {advice}")
 
 
 def _signature_of(problem: str) -> str:
@@ -272,8 +297,8 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         problems.append(Notice("availability-too-low", text))
     signatures |= finding.signatures
     for problem in problems:
-        signatures[with_advice(problem)] = signatures.get(problem, _signature_of(problem))
-    problems = [with_advice(problem) for problem in problems]
+        signatures[_with_advice(problem)] = signatures.get(problem, _signature_of(problem))
+    problems = [_with_advice(problem) for problem in problems]
     unread = [
         Notice(
             "node-not-checked",
