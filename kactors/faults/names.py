@@ -71,7 +71,7 @@ MEANINGS: Final[Mapping[str, str]] = {
     "bit-rot": "A member restarts, and finds damaged data on its disk.",
     "lose-disk": "A host restarts with an empty disk.",
     "outage": "A large outage, such as that of all nodes, aimed at a step of the scenario.",
-    "member-fault": "A host's processes stop; without a budget, most masters may lose power.",
+    "member-fault": "Processes stop; with the budget `beyond`, most masters may lose power.",
 }
 
 #: Deprecated names, which users' files and commands may still contain, with their current names.
