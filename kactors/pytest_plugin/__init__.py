@@ -19,6 +19,7 @@ import pytest
 from kactors.console.search_options import RUNNING_TEST, SETTINGS
 from kactors.pytest_plugin.interrupts import INTERRUPTS, Interrupts
 from kactors.pytest_plugin.search_settings import SearchSettings, add_search_options
+from kactors.pytest_plugin.unused_options import UNUSED_OPTIONS, UnusedOptions
 from kactors.pytest_plugin.verdicts import VERDICTS, Verdicts
 
 if TYPE_CHECKING:
@@ -84,11 +85,13 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the marker ``kactors``, and the plugins for verdicts and interrupts."""
+    """Register the marker ``kactors``, and the plugins for verdicts, interrupts and options."""
     SearchSettings.of(config)  # which refuses options that contradict each other
     config.stash[VERDICTS], config.stash[INTERRUPTS] = Verdicts(config), Interrupts(config)
     config.pluginmanager.register(config.stash[VERDICTS])
     config.pluginmanager.register(config.stash[INTERRUPTS])
+    config.stash[UNUSED_OPTIONS] = UnusedOptions(config)
+    config.pluginmanager.register(config.stash[UNUSED_OPTIONS])
     if folder := config.option.basetemp:  # simulated hosts recognize only the default one
         listed = (os.environ.get("KACTORS_SHARED_FOLDERS", ""), os.path.realpath(folder))
         environment = pytest.MonkeyPatch()

@@ -11,6 +11,7 @@ import pytest
 from kactors.pytest_plugin.interrupts import INTERRUPTS
 from kactors.pytest_plugin.progress import Progress
 from kactors.pytest_plugin.search_settings import SearchSettings
+from kactors.pytest_plugin.unused_options import UNUSED_OPTIONS
 from kactors.pytest_plugin.verdicts import COVERAGE, VERDICTS, scope_of
 from kactors.search.display import Advance, Display, Tally
 from kactors.testing.sweeps.caller import Caller
@@ -61,6 +62,7 @@ def caller_of(item: pytest.Item) -> Caller:
         scope=scope_of(item),
         acceptance=verdicts.acceptance,
         keep_going=item.config.getoption("--kactors-keep-going"),
+        on_search=item.config.stash[UNUSED_OPTIONS].note_search,
         on_found=partial(interrupts.note_finding, item.nodeid),
         on_verdict=verdicts.pending.append,
         on_interrupt=partial(interrupts.stop, item.session),

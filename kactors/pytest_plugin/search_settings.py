@@ -37,6 +37,8 @@ OFFERED: Final = {
     REPLAYS: ".kactors",
 }
 _EARLIER: Final = {RUNS: "--kactors-seeds", REPLAYS: "--kactors-reports"}
+#: The other options that only a search reads.
+_FURTHER: Final = ("--kactors-replay", "--kactors-keep-going", "--kactors-timing")
 
 
 def add_search_options(group: pytest.OptionGroup) -> None:
@@ -51,6 +53,22 @@ def add_search_options(group: pytest.OptionGroup) -> None:
     for option in (ACCEPT, ACCEPT_FILE):
         name = f"--kactors-{option.name}"
         group.addoption(name, action="append", default=[], metavar=option.metavar, help=option.help)
+
+
+def given_search_options(config: pytest.Config) -> list[str]:
+    """Return the options for searches that this session was given.
+
+    Those that are only in ``addopts`` are left out: they are the defaults of a project.
+    """
+    typed = {word.partition("=")[0] for word in config.invocation_params.args}
+    defaults = {word.partition("=")[0] for word in config.getini("addopts")} - typed
+    names = [f"--kactors-{option.name}" for option in OFFERED]
+    given = []
+    for name in (*names, *_EARLIER.values(), *_FURTHER):
+        value = config.getoption(name)
+        if value is not None and value is not False and name not in defaults:  # 0 is a seed
+            given.append(name)
+    return given
 
 
 def read_acceptance(config: pytest.Config) -> "Acceptance":

@@ -134,6 +134,7 @@ class SimulatedTests:
         __tracebackhide__ = True
         # The caller has the session's options, and receives the verdict.
         caller, settings = Caller.current(), _settings_of(item)
+        caller.on_search()
         if not isinstance(item, pytest.Function):
             _leave_out(
                 item, caller, "it is not a Python function, so run it without the simulation"

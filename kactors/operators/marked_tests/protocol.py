@@ -142,6 +142,7 @@ class _MarkedTest:
         self._options = options
         self._progress = progress
         self._caller = caller = caller_of(item)
+        caller.on_search()
         runner = Runner()
         runner.limit(caller.max_time_s)
         # With a time limit, but no number of runs and no list of seeds, only time ends the search.

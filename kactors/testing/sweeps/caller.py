@@ -76,6 +76,7 @@ class Caller:
         replay: the text of a `Token`, if only that run is wanted.
         sweeps: the number of those that it has begun.
         awaits_replay: whether all of them were left out, because the replay is of a later one.
+        on_search: called when a search or a replay begins, which uses the options.
         on_found: called at once with each finding that is not accepted.
         on_verdict: called with the findings of each search.
         on_interrupt: called if a failure is raised in the place of `KeyboardInterrupt`.
@@ -97,6 +98,7 @@ class Caller:
     keep_going: bool = False
     sweeps: int = 0
     awaits_replay: bool = False
+    on_search: Callable[[], object] = lambda: None
     on_found: Callable[[Notice], object] = lambda _: None
     on_verdict: Callable[[Judgement], object] = lambda _: None
     on_interrupt: Callable[[], object] = lambda: None

@@ -316,6 +316,7 @@ def simulate(
 def search_seeds(test: SeededTest, name: str) -> None:
     """Run the seeds of a test or its replay, and raise the error with which it ends."""
     __tracebackhide__ = True
+    test.caller.on_search()
     if text := test.settings.replay or test.caller.replay:
         _replay(test, Token.parse(text), name)
         return

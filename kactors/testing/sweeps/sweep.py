@@ -107,6 +107,7 @@ def sweep(
     """
     __tracebackhide__ = True
     caller = Caller.current()
+    caller.on_search()
     token = Token.parse(text) if (text := replay or caller.replay) else None
     limits = {} if max_time is None else {"max_time": max_time}
     for name, seconds in {"stall": stall, "timeout": timeout, **limits}.items():
