@@ -388,14 +388,17 @@ class Check:
     def _installation(self, intake: Intake) -> Installation:
         """Return the release with its cluster, the assumptions, and the images that really run."""
         release = intake.release
-        cluster = sized_for(release) if self.dump is None else like_dump(self.dump, release)
+        lifecycle = self.lifecycle.taken_in(intake, self._take_in)
+        if self.dump is None:
+            cluster = sized_for(release)
+        else:
+            cluster = like_dump(self.dump, release, lifecycle.previous or ())
         assumptions = Assumptions.parse(self.assume, release)
         knobs = _KNOBS | assumptions.knobs
         topology = attrs.evolve(
             cluster.topology, kubernetes=self.kubernetes, detail=self.detail, knobs=knobs
         )
         cluster = attrs.evolve(cluster, topology=topology)
-        lifecycle = self.lifecycle.taken_in(intake, self._take_in)
         installation = Installation(release, cluster, assumptions, lifecycle=lifecycle)
         if not self.images:
             return installation

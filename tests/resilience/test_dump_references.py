@@ -5,7 +5,7 @@ import pytest
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.findings import findings_of
 from kactors.resilience.diagnosis.limits import Limits
-from kactors.resilience.inputs.release import ZONE
+from kactors.resilience.inputs.release import HOSTNAME, ZONE
 from kactors.resilience.runs.trial import Trial
 from tests.resilience.releases import Web
 from tests.resilience.test_sizing import dump_of
@@ -153,3 +153,48 @@ def test_a_namespace_that_the_dump_lacks_is_an_assumption():
     assert sentence in installation_of(web, thing("Namespace", "default")).sentences()
     assert sentence not in installation_of(web, thing("Namespace", "shop")).sentences()
     assert sentence not in installation_of(web).sentences()
+
+
+DISK = {"accessModes": ["ReadWriteMany"], "capacity": {"storage": "1Gi"}}
+DISK |= {"nfs": {"server": "nas", "path": "/web"}}
+LOCAL = thing("StorageClass", "local", provisioner="kubernetes.io/no-provisioner")
+BOUND = CLAIM | {"volumeName": "disk"}
+
+
+def volumes_in(installation):
+    return [obj for obj in installation.scenario.workload if obj["kind"] == "PersistentVolume"]
+
+
+@pytest.mark.parametrize(
+    ("name", "dumped", "holders"),
+    [
+        ("", [volume(**DISK)], [None]),
+        ("", [volume(**DISK, claimRef=OWN | {"uid": "real"})], [OWN]),
+        ("", [volume(**DISK, claimRef=OWN | {"name": "other"})], []),
+        ("", [volume(**DISK, claimRef=OWN) | {"status": {"phase": "Released"}}], []),
+        ("", [volume(**DISK, storageClassName="fast")], []),
+        ("", [thing("PersistentVolumeClaim", "web", spec=BOUND) | {"metadata": OWN}], [OWN]),
+        ("local", [LOCAL, volume(**DISK, storageClassName="local")], [None]),
+        ("fast", [FAST, volume(**DISK, storageClassName="fast")], []),
+    ],
+)
+def test_a_claim_without_a_provisioner_gets_the_volumes_of_the_dump(name, dumped, holders):
+    volumes = volumes_in(installation_of(with_claim(storageClassName=name), *dumped))
+    assert [one["spec"].get("claimRef") for one in volumes] == holders
+
+
+def test_the_node_of_a_local_volume_is_simulated_in_a_large_cluster():
+    rule = {"key": HOSTNAME, "operator": "In", "values": ["ip-40"]}
+    affinity = {"required": {"nodeSelectorTerms": [{"matchExpressions": [rule]}]}}
+    dump = dump_of(*[{}] * 60)
+    dump.add(volume(**DISK, nodeAffinity=affinity))
+    check = Check(dump=dump)
+    installation = check._installation(check._take_in(with_claim(storageClassName="").objects))
+    assert "ip-40" in [node.labels[HOSTNAME] for node in installation.cluster.nodes]
+
+
+@pytest.mark.slow
+def test_a_release_comes_up_with_a_static_volume_of_the_dump():
+    bound = volume(**DISK, claimRef=OWN | {"uid": "real"}) | {"status": {"phase": "Bound"}}
+    result = check_with(FAST, bound).run(with_claim(storageClassName="").objects)
+    assert not result.findings

@@ -16,6 +16,7 @@ from kactors.api.pods import Amounts, amounts_of, is_terminal, total_requests
 from kactors.cluster.topology import NodePool, Topology
 from kactors.console.plain_text import counted
 from kactors.resilience.inputs.release import HOSTNAME, REQUIRED, ZONE, Release, Workload
+from kactors.resilience.runs.static_volumes import static_volumes
 from kactors.scenario.manifest_files import leaves_of
 from kactors.scheduler.resources import Resources, pod_requests
 
@@ -62,7 +63,8 @@ class Cluster:
 
     Attributes:
         description: its size and origin, as a sentence.
-        objects: the StorageClasses and PriorityClasses of the user's cluster.
+        objects: the StorageClasses and PriorityClasses of the user's cluster, and the static
+            PersistentVolumes that the release can use.
         is_given: whether it is the user's own, so that a lack of room is the user's problem.
         dump: all that is known about the user's cluster; None if the cluster is sized to fit.
     """
@@ -245,8 +247,11 @@ def _named_values(objects: Iterable[Object], key: str) -> Iterator[str]:
             yield from member.get("values", ()) if member.get("operator", "In") == "In" else ()
 
 
-def like_dump(dump: Dump, release: Release) -> Cluster:
+def like_dump(dump: Dump, release: Release, previous: Sequence[Object] = ()) -> Cluster:
     """Return a cluster with the nodes of a dump, less the room that other pods take on them.
+
+    Args:
+        previous: the objects of an old release, which is installed in the same cluster.
 
     Raises:
         BadDump: the dump has no nodes.
@@ -264,7 +269,10 @@ def like_dump(dump: Dump, release: Release) -> Cluster:
         pool = pool_for_node(node, others.get(name, ()))
         nodes.append(Node(name, USUAL_LABELS | labels, attrs.evolve(pool, labels=labels)))
     sizes = {name_of(node): _room_of(node) for node in usable}
-    chosen = _sample(nodes, sizes, release) if len(nodes) > _NODES_MAX else nodes
+    volumes = static_volumes(dump, [*release.objects, *previous])
+    chosen = nodes
+    if len(nodes) > _NODES_MAX:
+        chosen = _with_nodes_of(volumes, _sample(nodes, sizes, release), nodes)
     pools = [
         attrs.evolve(node.pool, name=f"node-{number}", default_labels=False)
         for number, node in enumerate(chosen)
@@ -275,7 +283,22 @@ def like_dump(dump: Dump, release: Release) -> Cluster:
     text = f"{count} nodes of the dump, as n1 to n{len(chosen)}, in {counted(len(zones), 'zone')}"
     classes = (*dump.of("StorageClass"), *dump.of("PriorityClass"))
     own = tuple(obj for obj in classes if not name_of(obj).startswith("system-"))
-    return Cluster(topology, text, own, is_given=True, dump=dump)
+    return Cluster(topology, text, (*own, *volumes), is_given=True, dump=dump)
+
+
+def _with_nodes_of(
+    volumes: Sequence[Object], sample: Sequence[Node], nodes: Sequence[Node]
+) -> list[Node]:
+    """Return a sample of some nodes, and further ones so that local volumes can be reached."""
+    chosen = list(sample)
+    for volume in volumes[:_NODES_MAX]:  # a cluster may have free volumes on each of its nodes
+        if required := field(volume, "spec", "nodeAffinity", "required"):
+            pod = {"spec": {"affinity": {"nodeAffinity": {REQUIRED: required}}}}
+            affinity = RequiredNodeAffinity.of_pod(pod)
+            fitting = [node for node in nodes if affinity.matches(node.labels, node.name)]
+            if not any(node in fitting for node in chosen):
+                chosen += fitting[:1]
+    return chosen
 
 
 def _is_pod_of(workload: Workload, pod: Object) -> bool:

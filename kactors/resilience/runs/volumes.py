@@ -1,7 +1,7 @@
 """The StorageClasses and PersistentVolumes that the PVCs of a release expect in a cluster."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kactors.api.meta import name_of, namespace_of
@@ -25,7 +25,7 @@ _DIRECTORIES: Final = re.compile(
 def storage_for(objects: list[Object]) -> list[Object]:
     """Return the storage that the objects lack, and give shared PVCs a class that suits them."""
     classes = [obj | {"allowVolumeExpansion": True} for obj in _storage_classes(objects)]
-    return [*classes, *_named_volumes([*classes, *objects])]
+    return [*classes, *named_volumes([*classes, *objects])]
 
 
 def storage_assumptions(objects: list[Object]) -> Iterator[str]:
@@ -34,7 +34,7 @@ def storage_assumptions(objects: list[Object]) -> Iterator[str]:
     if disks := [name for name in names if not _DIRECTORIES.search(name)]:
         yield f"These StorageClasses have disks that attach to one node: {listed(disks)}."
     has_default = default_class_of(_of_kind(objects, "StorageClass"))
-    specs = [claim["spec"] for claim in _claims_in(objects) if not is_shared(claim)]
+    specs = [claim["spec"] for claim in claims_in(objects) if not is_shared(claim)]
     if not has_default and any("storageClassName" not in spec for spec in specs):
         yield "The default StorageClass has disks that attach to one node; --cluster gives yours."
     if others := [name for name in names if name not in disks]:
@@ -42,7 +42,7 @@ def storage_assumptions(objects: list[Object]) -> Iterator[str]:
             "Judging by their names, these StorageClasses have directories, which any node can "
             f"use here: {listed(others)}."
         )
-    if volumes := list(map(name_of, _named_volumes(objects))):
+    if volumes := list(map(name_of, named_volumes(objects))):
         yield f"These PersistentVolumes exist, though the manifests lack them: {listed(volumes)}."
 
 
@@ -54,7 +54,7 @@ def _known_classes(objects: list[Object]) -> set[str]:
 
 def _named_classes(objects: list[Object]) -> list[str]:
     """Return the unknown classes of the PVCs that only one node can use."""
-    claims, known = [c for c in _claims_in(objects) if not is_shared(c)], _known_classes(objects)
+    claims, known = [c for c in claims_in(objects) if not is_shared(c)], _known_classes(objects)
     return [name for name in dict.fromkeys(map(class_of, claims)) if name not in known]
 
 
@@ -62,7 +62,7 @@ def _storage_classes(objects: list[Object]) -> Iterator[Object]:
     known, named, shared = _known_classes(objects), _named_classes(objects), [SHARED_CLASS]
     default = default_class_of(_of_kind(objects, "StorageClass")) or name_of(zonal_disks())
     has_volumes = default in map(class_of, _of_kind(objects, "PersistentVolume"))
-    for claim in filter(is_shared, _claims_in(objects)):
+    for claim in filter(is_shared, claims_in(objects)):
         name = claim["spec"].get("storageClassName")
         if name == default and not has_volumes:  # as a chart may have copied it from `lookup`
             name = None
@@ -80,11 +80,11 @@ def _storage_classes(objects: list[Object]) -> Iterator[Object]:
         yield default_storage_class(name) | {"metadata": {"name": name}}
 
 
-def _named_volumes(objects: list[Object]) -> Iterator[Object]:
+def named_volumes(objects: list[Object]) -> Iterator[Object]:
     """Yield a volume for each ``volumeName`` that the objects lack."""
     present = set(map(name_of, _of_kind(objects, "PersistentVolume")))
     classes = {name_of(obj): obj for obj in _of_kind(objects, "StorageClass")}
-    for claim in _claims_in(objects):
+    for claim in claims_in(objects):
         if (name := claim["spec"].get("volumeName")) and name not in present:
             present.add(name)
             wanted = claim["spec"].get("storageClassName", default_class_of([*classes.values()]))
@@ -97,11 +97,11 @@ def _named_volumes(objects: list[Object]) -> Iterator[Object]:
             yield volume | {"metadata": {"name": name}}
 
 
-def _of_kind(objects: list[Object], kind: str) -> list[Object]:
+def _of_kind(objects: Sequence[Object], kind: str) -> list[Object]:
     return [obj for obj in objects if obj["kind"] == kind]
 
 
-def _claims_in(objects: list[Object]) -> list[Object]:
+def claims_in(objects: Sequence[Object]) -> list[Object]:
     """Return the PVCs among objects, and the templates of PVCs in them."""
     claims = _of_kind(objects, "PersistentVolumeClaim")
     workloads = [obj for obj in objects if template_of(obj) is not None]
