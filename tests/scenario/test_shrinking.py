@@ -1,5 +1,7 @@
 """Shrinking: what a failure does not need is left out, and Ctrl-C keeps the smallest run."""
 
+from collections.abc import Callable
+
 import attrs
 import pytest
 
@@ -17,12 +19,14 @@ from kactors.scenario import (
     Ready,
     Scale,
     Scenario,
+    Served,
     Topology,
     deployment,
     service,
 )
 from kactors.scenario.campaigns.shrink import shrink
 from kactors.scenario.runner.outcome import Outcome, Violation
+from kactors.scenario.why.explanation import Cause, Explanation
 from tests.scenario.report.outcomes import VIOLATION, made
 from tests.scenario.tiny import tiny
 
@@ -151,3 +155,42 @@ def test_a_fault_is_kept_without_which_a_late_goal_is_never_met() -> None:
 
     assert found is not None
     assert found.scenario.plan.faults == (BOUNCE,)
+
+
+def kinds_after_shrinking(called: str, blocker_of: Callable[[set[str]], str]) -> list[str]:
+    """Shrink a scenario whose goal always fails in the same words, whatever its blocker."""
+
+    def attempt(scenario: Scenario, seed: int) -> Outcome:
+        del seed
+        blocker = Cause(None, blocker_of({obj["kind"] for obj in scenario.workload}), "field")
+        why = Explanation(blockers=(blocker,))
+        violation = Violation("goal", "goal: served", "not served", 1.0, explanation=why)
+        violations = (violation,) if scenario.goals else ()
+        return attrs.evolve(made(), scenario=scenario, violations=violations)
+
+    others = [
+        {"apiVersion": "v1", "kind": kind, "metadata": {"name": "settings"}}
+        for kind in ("ConfigMap", "Secret")
+    ]
+    whole = Scenario(
+        name="unserved",
+        topology=Topology.of(1, 1),
+        workload=(service("web"), *others),
+        calls=(Calls(called),),
+        goals=(Always("served", Served(called)),),
+    )
+    found = shrink(whole, 1, attempt=attempt)
+    assert found is not None
+    return [obj["kind"] for obj in found.scenario.workload]
+
+
+@pytest.mark.parametrize("called", ["web", "web.default", "web.default.svc.cluster.local"])
+def test_a_service_is_kept_under_each_name_by_which_it_is_called(called: str) -> None:
+    assert kinds_after_shrinking(called, lambda _: "it has no such port") == ["Service"]
+
+
+def test_an_object_is_kept_without_which_the_same_words_have_another_cause() -> None:
+    def blocker_of(kinds: set[str]) -> str:
+        return "it has no such port" if "Secret" in kinds else "there is no Secret"
+
+    assert kinds_after_shrinking("web", blocker_of) == ["Service", "Secret"]

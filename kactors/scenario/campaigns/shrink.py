@@ -231,7 +231,7 @@ def _drop_unnamed(search: Search[Scenario, Outcome], name: str) -> None:
         return
     best = search.best
     others = repr((best.goals, best.plan, best.script, () if name == "calls" else best.calls))
-    words, called = (set(re.findall(r"[\w.-]+", text)) for text in (others, repr(best.calls)))
+    words, called = _names_in(others), _names_in(repr(best.calls))
     # A Service has the name of the workload behind it: only its clients need it.
     named = {
         id(part)
@@ -246,7 +246,31 @@ def _drop_unnamed(search: Search[Scenario, Outcome], name: str) -> None:
 
     free = [part for part in getattr(best, name) if id(part) not in named]
     if free:
-        _drop(search, free, scenario_with)
+        _drop(search, free, scenario_with, partial(_unless_newly_blocked, search))
+
+
+def _names_in(text: str) -> set[str]:
+    """Return the words of a text that may name an object; ``web.shop`` also names ``web``."""
+    words = set(re.findall(r"[\w.-]+", text))
+    return words | {word.partition(".")[0] for word in words}
+
+
+@contextmanager
+def _unless_newly_blocked(search: Search[Scenario, Outcome]) -> Iterator[None]:
+    """Undo a removal in the context after which the explanation of the failure has a new blocker.
+
+    The text of a violation may not show that: calls are "not served" if their Service lacks the
+    port, and also if it is gone. With faults, blockers vary with the timing, and `_unless_missed`
+    compares with a run without faults instead.
+    """
+    best, failure = search.best, search.failure
+    yield
+    if not best.plan.faults and not _blockers_of(search.failure) <= _blockers_of(failure):
+        search.best, search.failure = best, failure
+
+
+def _blockers_of(outcome: Outcome) -> set[tuple[object, ...]]:
+    return {blocker.likeness for blocker in outcome.violations[0].explanation.blockers}
 
 
 def _is_service(value: Any) -> bool:
