@@ -22,11 +22,15 @@ from kactors.scenario import (
     NoPodsDeleted,
     NothingWritten,
     NoWriteAcknowledged,
+    Pending,
     Ready,
     Restarts,
+    Running,
     Served,
     Undecided,
+    Waiting,
 )
+from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.oracles.busy_loops import Streak
 from kactors.scenario.oracles.endpoints import EndpointsMatch
 from kactors.scenario.oracles.garbage_collection import GarbageCollection
@@ -247,3 +251,22 @@ def test_the_restarts_of_two_pods_with_one_name_add_up(monkeypatch):
     view.known.names.return_value = [("default", "db-0")]
 
     assert "restarted 2 times" in Restarts("db").missing(view)
+
+
+@pytest.mark.parametrize(
+    "with_minimum",
+    [
+        lambda minimum: Ready("web", minimum),
+        lambda minimum: Running("web", minimum),
+        lambda minimum: Pending("web", minimum),
+        lambda minimum: Waiting("web", "ErrImagePull", minimum),
+        lambda minimum: Served("web", least=minimum),
+        ApiAnswers,
+        NodesReady,
+        NothingWritten,
+    ],
+)
+def test_a_negative_minimum_is_refused_because_it_is_always_reached(with_minimum):
+    with_minimum(0)
+    with pytest.raises(InvalidScenario, match=r"is -1, .* would test nothing: give 0 or more"):
+        with_minimum(-1)

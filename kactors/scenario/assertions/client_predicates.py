@@ -15,7 +15,7 @@ from kactors.checking.actions import Get
 from kactors.checking.operation import Operation
 from kactors.cluster.traffic import Call, CallOutcome, Traffic, service_named
 from kactors.interpreter import classes
-from kactors.scenario.assertions.predicates import Predicate, Undecided
+from kactors.scenario.assertions.predicates import Predicate, Undecided, not_negative
 from kactors.scenario.clients import named_port_problem
 from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.view import View
@@ -54,7 +54,7 @@ class Served(Predicate):
     service: str
     share: float = attrs.field(default=1.0, validator=is_share)
     over_s: float = attrs.field(default=10.0, kw_only=True, validator=above(0))
-    least: int = attrs.field(default=1, kw_only=True)
+    least: int = attrs.field(default=1, kw_only=True, validator=not_negative)
 
     def missing(self, view: View) -> str:
         """Describe the calls that were not served."""
@@ -255,7 +255,7 @@ class ApiAnswers(ApiClientPredicate):
         writes: count only writes.
     """
 
-    least: int = 1
+    least: int = attrs.field(default=1, validator=not_negative)
     over_s: float = attrs.field(default=5.0, kw_only=True, validator=above(0))
     writes: bool = attrs.field(default=False, kw_only=True)
 

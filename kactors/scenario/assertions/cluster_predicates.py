@@ -21,7 +21,13 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field
 from kactors.cluster.components import CONTROLLER_MANAGER, SCHEDULER
 from kactors.interpreter import classes
-from kactors.scenario.assertions.predicates import PodPredicate, Predicate, Undecided, stored
+from kactors.scenario.assertions.predicates import (
+    PodPredicate,
+    Predicate,
+    Undecided,
+    not_negative,
+    stored,
+)
 from kactors.scenario.runner.known_objects import WORKLOADS, did_you_mean
 from kactors.scenario.runner.view import View
 from kactors.scenario.why.containers import unreported_ends
@@ -65,7 +71,7 @@ class Ready(Predicate):
     """
 
     name: str
-    replicas: int | None = None
+    replicas: int | None = attrs.field(default=None, validator=not_negative)
     kind: str = "deployments"
     namespace: str = "default"
     image: str = ""
@@ -159,7 +165,7 @@ class Pending(PodPredicate):
     _describes_problem: ClassVar[bool] = True
 
     prefix: str
-    pods: int = 1
+    pods: int = attrs.field(default=1, validator=not_negative)
     because: str = ""
     namespace: str = "default"
 
@@ -210,7 +216,7 @@ class Waiting(PodPredicate):
 
     prefix: str
     reason: str
-    pods: int = 1
+    pods: int = attrs.field(default=1, validator=not_negative)
     namespace: str = "default"
 
     def missing(self, view: View) -> str:
@@ -285,7 +291,7 @@ class Running(PodPredicate):
     """
 
     prefix: str
-    pods: int
+    pods: int = attrs.field(validator=not_negative)
     namespace: str = "default"
 
     def missing(self, view: View) -> str:
@@ -388,7 +394,7 @@ class NodesReady(Predicate):
         >>> back = Eventually("the zone recovers", NodesReady(zone="zone-a"), after=60, within=60)
     """
 
-    at_least: int | None = None
+    at_least: int | None = attrs.field(default=None, validator=not_negative)
     zone: str = attrs.field(default="", kw_only=True)
 
     def missing(self, view: View) -> str:
@@ -490,7 +496,7 @@ class NothingWritten(Predicate):
         seconds: the length of the period.
     """
 
-    seconds: float = 1.0
+    seconds: float = attrs.field(default=1.0, validator=not_negative)
 
     def missing(self, view: View) -> str:
         """Describe the latest write, if it is too recent."""

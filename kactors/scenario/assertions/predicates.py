@@ -11,7 +11,7 @@ way.
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from typing import ClassVar
+from typing import Any, ClassVar
 
 import attrs
 
@@ -28,6 +28,15 @@ from kactors.scenario.why.lives import PodLife, lives_in
 from kactors.scenario.why.objects import WORKLOAD_RESOURCES
 from kactors.scenario.why.records import Records
 from kactors.scenario.why.workloads import explain_shortages, workload_named, workloads_of
+
+
+def not_negative(predicate: object, field: Any, value: object) -> None:
+    """Validate a minimum of a predicate, which anything would reach if it were negative."""
+    if isinstance(value, int | float) and value < 0:
+        raise InvalidScenario(
+            f"{type(predicate).__name__}.{field.name} is {value}, and a negative minimum is always "
+            "reached, so it would test nothing: give 0 or more"
+        )
 
 
 @classes.frozen(repr=False)
