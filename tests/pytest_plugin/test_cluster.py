@@ -3,6 +3,7 @@
 import asyncio
 import threading  # noqa: TID251 - for a program under test
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -279,3 +280,9 @@ def test_settling_waits_for_each_kind_of_delay(run, delay):
         return done
 
     assert run(story)
+
+
+def test_no_time_passes_for_a_deadline_that_is_just_over():
+    cluster = Mock()
+    Cluster.run_for(cluster, -0.001)
+    cluster._advance.assert_not_called()

@@ -285,12 +285,13 @@ class Cluster(StoredObjects):
         self._goals.append(GoalChecker(goals, report, liveness=True, began_s=now_s))
 
     def run_for(self, seconds: float) -> None:
-        """Let time pass.
+        """Let time pass; none for a negative number, such as the time until a past deadline.
 
         Raises:
             Violated: a goal was missed, or an oracle has found a violation.
         """
         __tracebackhide__ = True
+        seconds = max(seconds, 0)  # the remainder of a negative number is positive
         for _ in range(int(seconds)):
             self._advance(1.0)
         if seconds % 1:
