@@ -448,3 +448,30 @@ def test_a_run_whose_process_dies_once_is_repeated(monkeypatch, tmp_path):
     monkeypatch.setattr(Observation, "run", die_once)
     result = check(SINGLE)
     assert (result.trial.is_complete, result.findings[0].cause) == (True, Cause.TOO_FEW_REPLICAS)
+
+
+@pytest.mark.slow
+def test_sarif_has_the_conditions_of_each_fix_without_numbers_of_findings():
+    web = Web()
+    web.spec["replicas"] = 1
+    web.mount("ReadWriteOnce")
+    result = check(web.objects, events=("rollout",), fixes=True)
+    entries = json.loads(sarif(result))["runs"][0]["results"]
+    findings = [finding for finding in result.findings if not finding.was_hidden]
+    assert any(map(result.caveats_of, findings))
+    for finding, entry in zip(findings, entries, strict=True):
+        assert all(caveat in entry["message"]["text"] for caveat in result.caveats_of(finding))
+        assert "fix of finding" not in entry["message"]["text"]
+
+
+@pytest.mark.slow
+def test_the_trigger_of_a_rollout_names_no_field_that_the_check_has_set():
+    web = Web()
+    web.spec["replicas"] = 1
+    web.mount("ReadWriteOnce")
+    (finding,) = [f for f in check(web.objects, events=("rollout",)).findings if f.impacts]
+    rows = finding.impacts[0].explanation.parts()["Trigger"]
+    assert [row.text for row in rows] == [
+        "the rollout begins",
+        "Deployment web got a new pod template",
+    ]

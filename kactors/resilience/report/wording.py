@@ -210,8 +210,12 @@ def fix_text(result: Result, group: Sequence[Finding]) -> str:
 
 
 def whole_fix_text(result: Result, finding: Finding) -> str:
-    """Return the fix itself, for a text that cannot refer to the number of another finding."""
-    return fix_text(result, [finding if finding.fix else finding.fixed_by or finding])
+    """Return a fix with its conditions, for a text that cannot refer to findings by number."""
+    group = [finding if finding.fix else finding.fixed_by or finding]
+    sentences = [fix_text(result, group), *_conditions(result, group)]
+    if causes := dict.fromkeys(other.cause.value for other in _fixed_earlier(result, group)):
+        sentences.append(f"It was applied after the fix of {listed(causes)}.")
+    return " ".join(sentences)
 
 
 def regression_remedy(result: Result, label: str) -> str:
@@ -225,13 +229,21 @@ def regression_remedy(result: Result, label: str) -> str:
 
 def caveats(result: Result, group: Sequence[Finding]) -> str:
     """Return the conditions under which the fix of a finding is right; may be empty."""
-    earlier: dict[int, None] = {}
+    sentences = _conditions(result, group)
+    if numbers := set(map(result.number_of, _fixed_earlier(result, group))):
+        sentences.append(f"It was applied after the fix of finding {listed(sorted(numbers))}.")
+    return " ".join(sentences)
+
+
+def _fixed_earlier(result: Result, group: Sequence[Finding]) -> Iterator[Finding]:
+    """Yield the findings of the same workloads whose fixes were applied before this one."""
     for finding in (finding for finding in group if finding in result.fix_search.fixed):
         own = [other for other in result.fix_search.fixed if other.workload == finding.workload]
-        earlier |= {result.number_of(other): None for other in own[: own.index(finding)]}
-    order = (
-        [f"It was applied after the fix of finding {listed(sorted(earlier))}."] if earlier else []
-    )
+        yield from own[: own.index(finding)]
+
+
+def _conditions(result: Result, group: Sequence[Finding]) -> list[str]:
+    """Return what somebody has to know about the application before applying a fix."""
     conditions = dict.fromkeys(text for finding in group for text in result.caveats_of(finding))
     fixed = [f.workload for f in group if f.fix and not f.values]
     if result.fix_search.chart and fixed and group[0].cause is Cause.TOO_FEW_REPLICAS:
@@ -239,7 +251,7 @@ def caveats(result: Result, group: Sequence[Finding]) -> str:
             f"No value sets the replicas of {listed(fixed)}, so the chart may rely on their number."
         )
         conditions[doubt] = None
-    return " ".join(filter(None, (*conditions, *order)))
+    return list(conditions)
 
 
 def patch_text(result: Result, group: Sequence[Finding]) -> str:

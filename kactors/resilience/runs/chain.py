@@ -1,5 +1,6 @@
 """The explanation of an event's effect on a workload, in the terms of the table."""
 
+import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -7,7 +8,7 @@ import attrs
 
 from kactors.api.objects import Object, field
 from kactors.cluster.traffic import Call
-from kactors.resilience.runs.events import BEGIN_S, Event
+from kactors.resilience.runs.events import BEGIN_S, CHANGES, Event
 from kactors.scenario.why.calls import explain_calls
 from kactors.scenario.why.explanation import Cause, Explanation
 from kactors.scenario.why.records import Records
@@ -25,6 +26,8 @@ _BEGINNINGS: Final = {
     "control-plane": "the control plane loses power",
 }
 _LOSSES_MAX: Final = 3
+#: The sentence about an update of a pod template, which ends with the workload's kind and name.
+_TEMPLATE_UPDATE: Final = re.compile(r"\S+ changed spec\.template\..* of (?P<workload>\S+ \S+)")
 
 
 def explain_impact(
@@ -57,6 +60,12 @@ def explain_impact(
 
     def in_the_table(link: Cause) -> Cause:
         link = beginning if link is link.origin else link
+        # Only an upgrade writes the user's own fields. Those of a rollout, such as a preference
+        # for another node, are in none of the user's manifests.
+        is_by_event = link.cause is not None and link.cause is link.origin
+        update = _TEMPLATE_UPDATE.fullmatch(link.text)
+        if is_by_event and update and event.kind not in CHANGES:
+            link = attrs.evolve(link, text=f"{update['workload']} got a new pod template")
         at_s = None if link.at_s is None else max(0.0, round(link.at_s - BEGIN_S, 1))
         return attrs.evolve(link, at_s=at_s, file=None, line=None, edits=())
 
