@@ -212,7 +212,9 @@ def fix_text(result: Result, group: Sequence[Finding]) -> str:
 def whole_fix_text(result: Result, finding: Finding) -> str:
     """Return a fix with its conditions, for a text that cannot refer to findings by number."""
     group = [finding if finding.fix else finding.fixed_by or finding]
-    sentences = [fix_text(result, group), *_conditions(result, group)]
+    sentences = [fix_text(result, group)]
+    # Such a text shows no patch, and so no placeholders.
+    sentences += [text for text in _conditions(result, group) if text != PLACEHOLDERS]
     if causes := dict.fromkeys(other.cause.value for other in _fixed_earlier(result, group)):
         sentences.append(f"It was applied after the fix of {listed(causes)}.")
     return " ".join(sentences)
