@@ -24,6 +24,7 @@ from hypothesis.internal.conjecture import providers
 from kactors.faults.untested import UntestedWarning, report_pending
 from kactors.forks.forked_process import in_copy
 from kactors.interpreter.preloading import modules_on_demand, preload
+from kactors.programs.patches import install_basics
 from kactors.runtime.sim.huge_pages import heap_ranges
 from kactors.system import platforms
 from tests.seeds import PROFILE, usually
@@ -165,6 +166,7 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
     """
     if not pyfuncitem.get_closest_marker("own_copy"):
         return None
+    install_basics()  # or each fork would search the whole heap for what it has to replace
     test = pyfuncitem.obj
     arguments = {name: pyfuncitem.funcargs[name] for name in inspect.signature(test).parameters}
 

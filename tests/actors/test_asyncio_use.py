@@ -128,6 +128,7 @@ def test_trio_is_told_from_asyncio() -> None:
     assert find_use(given(trio.sleep)) is Use.TRIO
 
 
+@pytest.mark.slow
 def test_a_host_without_such_actors_has_no_loop() -> None:
     with small_world() as world:
         serve(world, Plain, at="a/plain")

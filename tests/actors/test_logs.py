@@ -144,6 +144,7 @@ def test_an_actor_may_have_an_attribute_named_logger() -> None:
     assert actor.logger == "mine"
 
 
+@pytest.mark.slow
 def test_a_crash_is_not_logged_by_the_handlers_of_a_simulated_program(
     caplog: pytest.LogCaptureFixture, tmp_path: Any
 ) -> None:

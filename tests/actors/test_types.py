@@ -48,6 +48,7 @@ async def use(world: World, real: LiveWorld, guest: live.GuestRun, system: Syste
 """
 
 
+@pytest.mark.slow
 @pytest.mark.ordinary_way("it runs in another process")
 def test_mypy_knows_the_results_and_the_arguments_of_calls(tmp_path: Path) -> None:
     pytest.importorskip("mypy")

@@ -104,6 +104,7 @@ def test_a_world_ends_only_once() -> None:
     assert ends == [False]
 
 
+@pytest.mark.slow
 def test_a_supervisor_that_gives_up_does_not_excuse_a_failed_program() -> None:
     async def main() -> None:
         await asyncio.sleep(60)

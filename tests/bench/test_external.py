@@ -216,6 +216,7 @@ def test_a_scheduler_that_cannot_take_part_is_an_error(options, complaint):
     assert complaint in result.output
 
 
+@pytest.mark.slow
 @needs_kube_scheduler
 def test_kube_scheduler_and_ours_agree_on_waits_preemptions_and_removed_nodes():
     trace = (
@@ -234,6 +235,7 @@ def test_kube_scheduler_and_ours_agree_on_waits_preemptions_and_removed_nodes():
     assert ours["utilization"] == pytest.approx(theirs["utilization"], rel=0.01)
 
 
+@pytest.mark.slow
 @needs_kube_scheduler
 def test_kube_scheduler_preempts_the_pod_that_started_last_in_the_trace():
     rows = [f"{hour}h,{17 - hour}h,4,0" for hour in range(8)]
@@ -246,6 +248,7 @@ def test_kube_scheduler_preempts_the_pod_that_started_last_in_the_trace():
     assert round(theirs["makespan_s"] / 3600) == 18
 
 
+@pytest.mark.slow
 @needs_kube_scheduler
 def test_the_own_cpu_time_of_kube_scheduler_shows_how_many_nodes_it_scores():
     options = []

@@ -36,6 +36,7 @@ def test_ends_that_are_alike_end_with_0(scenario: str) -> None:
     assert found["runs"]["programs"]["verdict"] == "held"
 
 
+@pytest.mark.slow
 @pytest.mark.reports("states-differ")
 def test_ends_that_differ_end_with_1(scenario: str) -> None:
     """Equal differences of several objects share a line."""

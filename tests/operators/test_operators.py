@@ -262,6 +262,7 @@ def test_an_error_that_lasts_without_faults_and_streaming_lists_are_named() -> N
     assert warning in done.stdout
 
 
+@pytest.mark.slow
 def test_a_change_that_the_schema_forbids_is_not_tried(deploy: Path) -> None:
     spec = "{type: object, properties: {size: {type: integer, maximum: 1}}}"
     schema = f"{{type: object, properties: {{spec: {spec}}}}}"

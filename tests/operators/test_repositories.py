@@ -122,6 +122,7 @@ def test_a_chart_is_rendered_with_its_values(tmp_path):
     )
 
 
+@pytest.mark.slow
 def test_the_operator_runs_with_the_programs_and_files_of_its_image(deploy):
     try:
         check_available(images=True)

@@ -63,6 +63,7 @@ def test_an_outcome_that_differs_from_the_guide_is_noticed() -> None:
     assert not fits("web 7/8 8 12s", "web 8/8 8 ...")
 
 
+@pytest.mark.slow
 def test_a_stopped_cluster_answers_and_is_followed_step_by_step(door: Door) -> None:
     """Containers have logs and run commands; helm installs."""
     door.run("kactors play forward 30s")  # what other tests have begun would be among the steps

@@ -187,6 +187,7 @@ def test_a_task_that_retries_is_killed_on_its_own_host(world, caught):
     assert names == {"a"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "code",
     [

@@ -154,6 +154,7 @@ RACES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("race", RACES)
 def test_a_seed_finds_a_race_but_not_in_its_fix_or_with_ideal_timing(race: Any) -> None:
     racy = partial(race, fixed=False)

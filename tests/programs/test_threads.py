@@ -305,6 +305,7 @@ def test_a_loop_that_polls_the_clock_takes_ever_longer_steps(world):
     assert 100_000 < readings[0] < 200_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("as_program", [False, True])
 @pytest.mark.parametrize("in_thread", [False, True])
 def test_code_that_crashes_its_own_host_leaves_no_thread_behind(world, as_program, in_thread):

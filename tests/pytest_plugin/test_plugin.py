@@ -176,6 +176,7 @@ def test_the_bug_of_each_operator_is_found_and_kept_away(start, pytester, folder
     start("test_kept.py").assert_outcomes(passed=1)
 
 
+@pytest.mark.slow
 def test_a_test_run_that_is_terminated_reports_the_failure_that_it_shrinks(run):
     result = run(
         """

@@ -456,6 +456,7 @@ UNSIMULATED = """
 """
 
 
+@pytest.mark.slow
 def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
     words = ("--kactors-keep-going", "--doctest-modules", "-p", "no:faulthandler")
     result = run(UNSIMULATED, "--kactors-simulate", *words)

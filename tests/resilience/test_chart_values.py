@@ -232,6 +232,7 @@ def test_a_chart_that_needs_only_recreate_gets_that_one_value_for_all_its_worklo
     assert "type: Recreate" in Path("fixed/manifests.yaml").read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("harms", [pytest.param(False, marks=pytest.mark.nightly), True])
 def test_a_chart_without_a_harmless_value_gets_a_patch_that_names_the_template(chart, harms):
     template = chart / "templates" / "web.yaml"

@@ -116,6 +116,7 @@ def test_a_mistake_in_an_application_is_named(read, document, message):
         read("app.yaml")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "path", ["apps/web/ks.yaml", "apps/web", "apps/web/app", "apps/web/app/release.yaml"]
 )
@@ -270,6 +271,7 @@ def test_with_a_folder_of_charts_nothing_is_downloaded(read, chart_repository):
     assert "a remote resource was left out" in warnings
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["set.yaml", "parent.yaml", "apps", "chart"])
 def test_the_commands_that_a_root_suggests_work(read, path):
     children = [application(name, path=f"web/{name}") for name in "ab"]
@@ -299,6 +301,7 @@ def test_workloads_are_read_even_if_the_applications_beside_them_are_not(read):
     assert "HelmRelease web did not render" in warnings_of(reading)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("read")
 def test_a_hook_of_a_helm_release_finds_the_objects_beside_that():
     container = {"name": "job", "image": "job:1", "envFrom": [{"secretRef": {"name": "web"}}]}
@@ -310,6 +313,7 @@ def test_a_hook_of_a_helm_release_finds_the_objects_beside_that():
     assert run("web.yaml", "--event=rollout", "--no-fixes")[1]["findings"] == []
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("read")
 def test_the_fix_of_a_chart_is_a_value_and_that_of_a_sibling_a_patch():
     sibling = Web("api")
@@ -374,6 +378,7 @@ def test_a_remote_patch_is_refused_with_a_folder_of_charts(read, chart_repositor
         read("web")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("read")
 def test_a_finding_in_a_missing_dependency_points_to_the_chart_that_needs_it():
     web = {"name": "web", "version": "1.0.0"}
@@ -410,6 +415,7 @@ def test_inline_values_reach_the_chart_unchanged(read):
     assert values_of(read("web.yaml")) == values
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("read")
 def test_the_command_takes_the_effects_of_custom_resources_from_a_file():
     web = Web()
@@ -457,6 +463,7 @@ def test_a_source_with_a_directory_ignores_the_kustomization_in_it(read, directo
     assert [obj["metadata"]["name"] for obj in read("app.yaml").source.objects] == list(names)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("read")
 def test_the_last_source_with_an_object_wins():
     wrong = Web()

@@ -29,6 +29,7 @@ STAGES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.reports("overlay-not-applied")
 def test_a_base_without_its_overlays_is_inconclusive(read):
     write(STAGES)
@@ -85,6 +86,7 @@ def test_a_secret_of_an_operator_is_not_taken_for_a_misspelt_one(read):
     assert "values-1, which the repository lacks" in warnings_of(read("web.yaml"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", [".", "base"])
 def test_a_patch_may_miss_its_target_only_if_that_may_be_remote(read, path):
     index = {"resources": ["web.yaml"], "patches": [{"path": "patch.yaml"}]}
@@ -99,6 +101,7 @@ def test_a_patch_may_miss_its_target_only_if_that_may_be_remote(read, path):
     assert "Deployment agent may be remote" in warnings_of(reading)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("read")
 @pytest.mark.parametrize(("path", "suffix"), [("all.yaml", " --release b"), ("../charts/web", "")])
 def test_a_result_names_the_chosen_application(path, suffix):

@@ -67,6 +67,7 @@ def test_a_name_chooses_an_application_anywhere_below_a_root(read):
     assert read(".", "b").options.release == "b"
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("read")
 def test_the_commands_for_an_app_of_apps_keep_its_values():
     write({

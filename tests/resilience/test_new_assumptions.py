@@ -289,6 +289,7 @@ PAIRS = {
 }  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("old", "new", "cause"), PAIRS.values(), ids=PAIRS)
 def test_the_old_release_decides(old, new, cause):
     assert judged(new, old)[0] == ({cause} if cause else set())

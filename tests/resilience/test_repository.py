@@ -225,6 +225,7 @@ def test_the_row_of_a_removed_application_names_its_data():
     assert "data" not in entries["config"]["reason"]
 
 
+@pytest.mark.slow
 @pytest.mark.reports("application-removed")
 def test_an_application_that_is_switched_off_is_removed_although_its_files_stay():
     write_clusters()
@@ -1000,6 +1001,7 @@ def test_a_name_in_a_comment_or_in_the_deployer_of_another_application_is_no_ref
     assert changes() == (0, {"settings@cluster": "without workloads"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("objects", "count"), [(CLAIM, 1), (SETTINGS, 0)])
 def test_the_data_of_a_renamed_kustomization_is_pointed_out(objects, count):
     commit_cluster(app=[*Web().objects, objects])

@@ -77,6 +77,7 @@ def test_lookup_finds_stored_objects_also_in_tpl_in_pipes_and_in_other_versions(
     assert not lifecycle.warnings
 
 
+@pytest.mark.slow
 @needs_helm
 @pytest.mark.reports("chart-lookup")
 def test_an_installation_always_finds_the_same_objects_of_any_cluster(tmp_path):
@@ -174,6 +175,7 @@ metadata: {name: owned, ownerReferences: [{uid: {{ .metadata.uid }} }]}
     assert not named("owned", upgraded)["metadata"]["ownerReferences"]
 
 
+@pytest.mark.slow
 @needs_helm
 @pytest.mark.parametrize(
     ("condition", "name", "is_excused"),
@@ -194,6 +196,7 @@ def test_a_chart_may_demand_a_secret_of_the_user(tmp_path, condition, name, is_e
     assert (bool(lifecycle.warnings), bool(lifecycle.refusals)) == (is_excused, not is_excused)
 
 
+@pytest.mark.slow
 @needs_helm
 @pytest.mark.parametrize(
     ("expression", "is_excused"),
@@ -339,6 +342,7 @@ def test_an_interrupt_ends_the_client(tmp_path):
         os.getpgid(interruption.value.args[0])
 
 
+@pytest.mark.slow
 @needs_helm
 @pytest.mark.reports("upgrade-not-rendered")
 def test_an_upgrade_with_invalid_metadata_is_rendered_with_lookups_and_a_warning(tmp_path):

@@ -64,6 +64,7 @@ def test_a_disk_that_no_container_mounts_does_not_hold_up_a_rollout(more):
     assert (outcome.verdict, outcome.warnings) == ("held", ())
 
 
+@pytest.mark.slow
 def test_a_volume_of_the_default_class_on_two_nodes_is_a_warning():
     outcome = with_volume(ROLLOUT)
     assert outcome.verdict == "held"

@@ -84,6 +84,7 @@ def test_an_outage_violates_a_goal_and_its_remedy_holds(name: str) -> None:
     assert remedy == ()
 
 
+@pytest.mark.slow
 def test_a_kill_is_in_the_report_and_repeats() -> None:
     outcome = shipped("million-events").run()
     page = draw(outcome)

@@ -57,6 +57,7 @@ def down(node):
     return FaultPlan((Bounce(node, start=At(2), end=For(15)),))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "scenario",
     [
@@ -83,6 +84,7 @@ def test_every_call_is_served_from_time_0_on(scenario):
 WORKERS = ("n1", "n2")
 
 
+@pytest.mark.slow
 def test_a_full_disk_explains_lost_calls_and_a_cluster_that_does_not_settle():
     scenario = balanced(faults=during(DiskFull, "n1"), goals=(), converge_s=5)
     scenario.workload[0]["spec"]["template"]["spec"]["containers"][0]["ports"] = [
@@ -95,6 +97,7 @@ def test_a_full_disk_explains_lost_calls_and_a_cluster_that_does_not_settle():
     assert "DiskPressure on n1, which by default lasts for five" in outcome.violations[0].text
 
 
+@pytest.mark.slow
 def test_pods_that_ran_through_a_partition_are_not_said_to_be_starting():
     cut = during(Partition, (("m1",), WORKERS), seconds=90)
     outcome = branched(balanced(faults=cut, goals=(), chaos_s=100))
@@ -109,6 +112,7 @@ def test_only_the_links_of_the_outside_host_can_fail():
         balanced(faults=down("admin"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_an_open_connection_needs_the_node_at_which_it_has_entered(seed):
     """The first connection enters at n1, and the seed chooses its pod."""
@@ -123,6 +127,7 @@ def test_a_run_says_that_it_has_not_judged_the_load_balancer():
     assert "bypass the load balancer: give the calls `hosts: [admin]`" in warning
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("order", [1, -1])
 def test_all_calls_of_one_name_are_judged(order):
     calls = (*outside(port=81, timeout_s=4), Calls("web"))[::order]

@@ -320,6 +320,7 @@ def test_a_core_does_not_need_those_who_lost_their_disks() -> None:
     assert len(random_core(0, unknown)) == 7
 
 
+@pytest.mark.slow
 def test_a_storm_fills_no_disk_of_a_worker_whose_pressure_would_outlast_the_run():
     plans = [Storm().draw(seed, "disks", THREE, 60, unlimited=False).plan for seed in range(100)]
     full = {fault.host for plan in plans for fault in plan if fault.kind == "DiskFull"}

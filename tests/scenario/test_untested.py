@@ -275,6 +275,7 @@ def test_a_forgotten_namespace_is_named():
         assert any(text.endswith(ending) for text in texts), (ending, texts)
 
 
+@pytest.mark.slow
 def test_a_port_that_is_given_by_its_name_is_the_reported_cause():
     problem = "`http` is not a port number: write the number of the Service's port, as in `{}:80`"
     outcome = quick(

@@ -44,6 +44,7 @@ def run(folder, *arguments):
     return CliRunner().invoke(main, [*arguments, "--recordings", str(folder)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", recorded_names(RECORDINGS))
 def test_a_recorded_story_agrees_in_all_its_steps(name):
     result = compare(Recording.read(RECORDINGS, name), simulations=8)
@@ -96,6 +97,7 @@ def test_a_story_does_not_agree_if_only_the_simulation_comes_to_rest(trace, step
     assert (result.verdict, result.agrees) == ("incomplete", False)
 
 
+@pytest.mark.slow
 def test_a_difference_between_simulations_is_by_chance():
     story = [
         [actions.node(0), actions.node(1, zone="b")],
@@ -108,6 +110,7 @@ def test_a_difference_between_simulations_is_by_chance():
     assert next(verdict for verdict in verdicts if verdict != "same") == "chance"
 
 
+@pytest.mark.slow
 def test_the_report_groups_differences_and_counts_what_was_not_compared(trace, tmp_path):
     parting = planted(trace, "replicasets", "spec", replicas=5)
     Recording("deployment0", STORY, [parting, parting]).write(tmp_path)
@@ -188,12 +191,14 @@ def test_stories_draw_from_the_manifests_of_served_kinds(tmp_path, capsys):
     assert generate("manifest1", Sources({}, manifests))[1][0]["on"] == "secrets"
 
 
+@pytest.mark.slow
 def test_a_real_control_plane_refuses_to_start_without_namespaces(tmp_path):
     command = [sys.executable, "-m", "tools.stories.sandbox", "net:[0]", tmp_path, tmp_path]
     ended = subprocess.run(command, cwd=RECORDINGS.parents[2], capture_output=True, check=False)
     assert b"must have namespaces of its own" in ended.stderr
 
 
+@pytest.mark.slow
 def test_a_simulated_step_lasts_until_an_evicted_daemon_has_filled_its_node():
     taint = {"key": "team", "effect": "NoExecute"}
     pod = actions.pod_spec(is_bound=False, tolerations=[taint | {"tolerationSeconds": 0}])

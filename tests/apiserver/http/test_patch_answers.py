@@ -56,6 +56,7 @@ async def ask(http: Http, step: list[Any]) -> tuple[int, Any, list[str]]:
     return found.status, json.loads(found.body), said
 
 
+@pytest.mark.slow
 def test_patches_are_answered_as_by_a_real_apiserver() -> None:
     """The rows are one story: what each finds was made by those before it."""
 

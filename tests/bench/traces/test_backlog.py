@@ -35,6 +35,7 @@ def test_the_tree_finds_the_same_item_as_a_scan():
         assert tree.first(fits) == min(fitting, key=places.get, default=None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("columns", "rows"),
     [

@@ -9,6 +9,7 @@ from tests.cluster.manifests import deployment
 from tests.cluster.running import ready_pods, run_until
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("described", "metric", "key"),
     [("other", "queue", "queue"), ("default", "a.org|b|c:d", "a.org_b_c_d")],

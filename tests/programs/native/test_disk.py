@@ -81,6 +81,7 @@ def test_synchronous_writes_survive_a_power_failure(c_program: Compile) -> None:
         assert not program.process.unheld
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("script", "fits"),
     [

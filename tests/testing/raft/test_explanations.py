@@ -164,6 +164,7 @@ def test_a_failure_that_does_not_repeat_is_reported_as_such() -> None:
     assert "This failure did not happen again" in body["explanation"]
 
 
+@pytest.mark.slow
 def test_a_cluster_that_commits_nothing_does_not_pass_for_safe() -> None:
     status, body = hunted(Uncounted, "--only", "safety", "--members", "3", "--runs", "2")
 

@@ -226,6 +226,7 @@ def histories_of_a_queue(draw):
     return history
 
 
+@pytest.mark.slow
 @settings(max_examples=200, deadline=None, derandomize=True)
 @given(histories_of_a_queue())
 def test_a_queue_is_blamed_exactly_if_the_search_finds_no_order(history):

@@ -177,6 +177,7 @@ async def skip_if_late(world):
         pytest.skip("the machine is busy")
 
 
+@pytest.mark.slow
 @pytest.mark.reports("seeds-skipped")
 def test_seeds_that_skip_are_counted_and_hide_no_later_failure():
     with pytest.warns(UntestedWarning, match=r"skipped itself with \d+ of 50 seeds") as caught:

@@ -381,6 +381,7 @@ def test_nothing_follows_a_record_that_was_sent_in_part(run, size):
     run(main)
 
 
+@pytest.mark.slow
 @simulated
 @pytest.mark.parametrize("turns", range(8))
 def test_a_handshake_goes_on_after_a_cancelled_receive(run, turns):

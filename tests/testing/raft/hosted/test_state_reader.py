@@ -31,6 +31,7 @@ class _Frozen:
     term: int
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("entry", [_Plain, _Slotted, _Frozen])
 @given(changes=st.lists(_CHANGES, min_size=8))
 def test_every_change_of_a_log_is_seen(entry, changes):

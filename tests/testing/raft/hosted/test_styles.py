@@ -211,6 +211,7 @@ def test_a_package_that_kactors_shares_is_named_if_the_raft_brings_its_own(tmp_p
     assert any("and not their own: msgpack. If the versions" in text for text in raft.limits)
 
 
+@pytest.mark.slow
 def test_an_exception_crosses_rpc_although_another_module_reduces_it(tmp_path, monkeypatch):
     def rebuilt():
         return TimeoutError("was a KeyError")
@@ -249,6 +250,7 @@ def test_a_raft_that_never_replicates_says_why(tmp_path, monkeypatch):
     assert "AttributeError" in raft.summary
 
 
+@pytest.mark.slow
 def test_ctrl_c_ends_the_test_although_the_raft_catches_it(tmp_path, monkeypatch):
     pressed = (
         "    def see(self, term):\n",
