@@ -80,7 +80,7 @@ class Call:
     """
 
     def __init__(self, world: World, part: str, function: Callable[..., Any]) -> None:
-        self.is_done = self.has_left_threads = self._is_awaited = False
+        self.is_done = self.has_left_threads = self._is_awaited = self._has_begun = False
         self.result: Any = None
         self.error: BaseException | None = None
         self._world, self._simulation = world, world.simulation
@@ -170,6 +170,15 @@ class Call:
         assert current.thread is not None, "this is a program"
         self._threads = current.thread.process.interpreter.threads
         with _ending_with(self._record):
+            # A host starts a killed program again, and a second attempt could pass.
+            if self._has_begun:
+                raise KactorsError(
+                    f"the {self._part} was killed before its end. A cancelled scope or nursery of "
+                    "kactors.runtime does that in a function without the parameter `system`: add "
+                    "the parameter, or use asyncio's timeouts and task groups. The host "
+                    f"{CLIENT!r} must not crash either."
+                )
+            self._has_begun = True
             self._run(function)
 
     def _note_threads(self) -> None:

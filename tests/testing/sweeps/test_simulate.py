@@ -473,6 +473,35 @@ def test_a_timeout_of_the_runtime_is_refused_when_it_expires_in_a_test_without_a
         simulate(seeds=1)(nap)()
 
 
+async def cancel_a_scope():
+    with runtime.cancel_scope() as scope:
+        scope.cancel()
+        await asyncio.sleep(1)
+
+
+async def fail_in_a_nursery():
+    async def fail():
+        await runtime.sleep(1)
+        raise ValueError
+
+    async with runtime.open_nursery() as nursery:
+        nursery.start_soon(fail)
+        await runtime.sleep(5)
+
+
+@pytest.mark.parametrize("kill", [cancel_a_scope, fail_in_a_nursery])
+def test_a_killed_test_gets_no_second_attempt(kill):
+    worlds = []
+
+    async def pass_the_second_time(world):
+        if world not in worlds:
+            worlds.append(world)
+            await kill()
+
+    with pytest.raises(KactorsError, match="the test was killed before its end"):
+        simulate(seeds=1)(pass_the_second_time)()
+
+
 def test_a_waiter_does_not_time_out_early_in_a_test_without_actors():
     async def wait():
         await runtime.waiter().wait_for(5, "late")
