@@ -75,8 +75,11 @@ class Ref:
         """Send a one-way message, and wait until the actor's mailbox has taken it.
 
         Unlike with `send`, a full mailbox makes the sender wait. When this returns, the message has
-        not necessarily been handled, and it is still lost if the actor ends first. After a timeout
-        or a cancellation it may or may not be in the mailbox.
+        not necessarily been handled, and it is still lost if the actor ends first.
+
+        After a timeout or a cancellation the message may or may not be in the mailbox. If it still
+        waits for room, it is withdrawn, but the actor's host learns of that as late as the network
+        delays messages. So on another host it can enter the mailbox even after this has raised.
 
         Raises:
             DeadlineExceededError: there was no confirmation within ``timeout``, which is 10 seconds

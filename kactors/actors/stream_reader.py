@@ -185,8 +185,9 @@ class StreamReader(Generic[EventT]):
         Raises:
             EndOfChannel: the handler has returned, and all its events were read. With
                 ``async for``, the loop ends instead.
-            StreamBrokenError: nothing was heard from the other host for 30 seconds (see
-                `StreamTiming`), that host has restarted, or the block was left.
+            StreamBrokenError: nothing was heard from the other host for the ``silence`` of
+                `StreamTiming`, that host has restarted, or the block was left. Silence is detected
+                up to a ``heartbeat`` later, so by default after 30 to 40 seconds.
             NoSuchActorError, NotRunningError, UnhandledError, OverloadedError: the stream was
                 refused, and the handler has not run.
             ActorFailedError: the handler raised an exception that is not a remote error, or its

@@ -46,9 +46,14 @@ class ReplicaConfigError(KactorsError, ValueError):
 
 @remote_error("replication.command-failed")
 class CommandFailed(KactorsError):
-    """The state machine has raised an exception that is not declared with ``remote_error``.
+    """A command or a query has no result; ``problem`` says why.
 
-    The replicas log the traceback and continue. What the command had changed until then remains.
+    Usually the state machine's ``apply`` or ``query`` has raised an exception that is not declared
+    with ``remote_error``, or has returned a result that cannot be sent. Each replica that has run
+    it logs the traceback and continues, and what a command had changed until then remains.
+
+    It is also raised if the leader cannot decode the command or the query, or if a query is sent to
+    a state machine without the method ``query``. The state machine was then not called.
     """
 
     problem: str

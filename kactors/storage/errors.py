@@ -26,8 +26,11 @@ class WalMissingError(WalError):
 class WalBrokenError(WalError):
     """A write or a sync has failed, so that the contents of the disk are unknown.
 
-    The log accepts no more records. Open it again after a restart: recovery determines the last
-    durable one.
+    This `Wal` accepts no more records. Close it and call `Wal.open` again once the disk works, in
+    the same process or after a restart. The `Recovery` then says which records the log has; those
+    that were not synced may or may not be among them.
+
+    It is also raised if another `Wal` has written to the same directory.
     """
 
 
