@@ -99,7 +99,10 @@ def _read(lines: Iterable[bytes], model: str) -> AnyHistory:
         ignored: set[str] = set()
         calls = _with_separate_clients(list(_read_porcupine(_numbered_lines(whole), ignored)))
         history = history_of("Porcupine's operations", calls, model)
-        warning = f"these fields of Input and Output are ignored: {', '.join(sorted(ignored))}"
+        warning = (
+            f"these fields of Input and Output are ignored: {', '.join(sorted(ignored))}. "
+            "No action is needed if the answers do not depend on them"
+        )
         return _with_warning(history, "ignored-fields", warning) if ignored else history
     readers = {"json": json_events, "edn": edn_events, "log": log_events}
     name = "a log of Jepsen's" if format_name == "log" else f"events in {format_name.upper()}"
@@ -318,7 +321,10 @@ def _with_initial_value(history: AnyHistory, initial: int | str) -> AnyHistory:
     elif history.model == "counter" and isinstance(initial, int):
         actions = [Call("add", initial, name) for name in ([None] if None in names else names)]
     else:
-        warning = "--initial has no effect: it is for registers, texts, and a counter's integer"
+        warning = (
+            "--initial has no effect: it is for registers, texts, and a counter's integer. "
+            "Leave the option out"
+        )
         return _with_warning(history, "initial-without-effect", warning)
     first = min((operation.call_ns for operation in operations), default=0)
     writes = [

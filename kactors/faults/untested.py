@@ -101,7 +101,10 @@ class _Tally:
         """
         for name in self._offered:
             if name not in drawn and name not in self._effective:
-                text = f"no {name} was ever drawn; allow more examples, or more faults in each"
+                text = (
+                    f"no {name} was ever drawn; allow more examples (`max_examples` of "
+                    "Hypothesis), or more faults in each"
+                )
                 yield Notice("fault-never-started", text, fault=name)
         classes: dict[str, list[Fault]] = {}
         for fault in self._reasons:

@@ -8,12 +8,26 @@ from kactors.evidence.notice import Notice
 from kactors.programs.current import current
 from kactors.runtime.frames import calling
 
+AS_EXECUTABLE: Final = (
+    "as an executable, with `env` before its command, as in "
+    '`run_program(host, "env python3 service.py")`'
+)
+"""The end of a warning's advice to run a Python program in a real process."""
 _PROBING: Final = ("ctypes.util", "platform", "uuid", "kactors.programs.patches.sqlite")
 """Modules that merely try a call, such as the start of ``uname``, and do well without it."""
 
 
 class ProgramError(KactorsError):
-    """A program cannot be run with these arguments."""
+    """A program cannot be run with these arguments, or it has failed.
+
+    A program has failed if it has exited with a status other than 0 and stays down, or exits again
+    at each start. An exit that the test has caused with a signal does not count. The world raises
+    this error at its end, unless the test has read `Program.exits` since the failure or has passed
+    ``may_fail=True``. In a world with faults the failure is only a warning, unless the program has
+    failed at its start or with an assertion.
+
+    A wait for a server that does not come up raises this error, too.
+    """
 
 
 class NotSimulated(ProgramError, NotImplementedError, OSError):

@@ -26,7 +26,7 @@ from weakref import WeakKeyDictionary
 
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current
-from kactors.programs.errors import refusal_warning
+from kactors.programs.errors import AS_EXECUTABLE, refusal_warning
 from kactors.programs.files.open_files import on_machine
 
 if TYPE_CHECKING:
@@ -210,7 +210,9 @@ class Attempt:
                 f"executables of {host} have files of their own, so each may miss the other's "
                 "changes."
             )
-            if not self._may_move:
+            if self._may_move:
+                text += f" Run it {AS_EXECUTABLE}."
+            else:
                 text += " Run it as a command, or on another host."
             warning = Notice("not-simulated", text, feature="one-file-system", of=name)
             self._has_conflict = True

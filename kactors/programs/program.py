@@ -36,7 +36,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current
-from kactors.programs.errors import NeedsProcess, NotSimulated, ProgramError
+from kactors.programs.errors import AS_EXECUTABLE, NeedsProcess, NotSimulated, ProgramError
 from kactors.programs.exit_status import SIGNAL_STATUS_BASE, exit_status_of, print_uncaught
 from kactors.programs.files.handover import Change
 from kactors.programs.files.host_files import HostFiles
@@ -196,7 +196,7 @@ class Program(Lives):
         ):
             text = (
                 f"{self.name} has the variable TZ, but the local time of a simulated host is UTC: "
-                "use `zoneinfo`, or run it as an executable, as in `env python3 service.py`."
+                f"use `zoneinfo`, or run it {AS_EXECUTABLE}."
             )
             limits.append(Notice("ignored-input", text, input="TZ", of=self.name))
         if stuck := deadlocked(self.process.threads if self.process else []):
@@ -210,7 +210,7 @@ class Program(Lives):
             if library in sys.modules:
                 text = (
                     f"{library} is written in C, so it uses the machine's real files instead of "
-                    "its host's: run the program as an executable, as in `env python3 service.py`."
+                    f"its host's: run the program {AS_EXECUTABLE}."
                 )
                 limits.append(Notice("not-simulated", text, feature="files", of=library))
         return limits
@@ -413,10 +413,7 @@ class Program(Lives):
         for variable, reason in apply_variables(
             self._environment, is_command=self._has_own_modules
         ):
-            text = (
-                f"{self.name} has the variable {variable}, {reason}: run it as an executable, as "
-                "in `env python3 service.py`."
-            )
+            text = f"{self.name} has the variable {variable}, {reason}: run it {AS_EXECUTABLE}."
             warning = Notice("ignored-input", text, input=variable, of=self.name)
             files_of(self.host).report(warning)
         try:

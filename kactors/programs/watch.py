@@ -95,6 +95,8 @@ class ProgramWatch:
     def _raise_for(programs: list[Lives], cause: BaseException | None) -> None:
         if programs:
             text = "\n".join(map(_describe, programs))
+            if any(isinstance(program.exits[-1].error, FileNotFoundError) for program in programs):
+                text += "\nTo give a program a file, pass `files` to run_program."
             text += "\nIf that is expected, pass may_fail=True to run_program."
             fields = joint_fields(_exit_of(program).fields for program in programs)
             raise ProgramError(Notice("program-exited", text, **fields)) from cause
@@ -115,7 +117,11 @@ def _cannot_start(program: Lives) -> bool:
 def _exit_of(program: Lives) -> Notice:
     end = program.exits[-1]
     cause = {} if end.error is None else exception_fields(end.error)
-    text = _describe(program)
+    text = (
+        f"{_describe(program)}\n"
+        "    A fault may have caused this. Let the program survive it, or pass `restart_after` or "
+        "may_fail=True to run_program."
+    )
     return Notice("program-exited", text, program=program.name, status=end.status, **cause)
 
 

@@ -127,7 +127,9 @@ class IsolatedTest(SeededTest):
         is_first, self.last_seed = self.last_seed is None, seed
         if isinstance(outcomes, Death):
             text = f"the process that ran seed {seed} {outcomes.why}"
-            raise NeedsMachine(text) if is_first else KactorsError(text)
+            if is_first:
+                raise NeedsMachine(f"{text}; run the test without the simulation")
+            raise KactorsError(text)
         if isinstance(outcomes, str):
             raise NeedsMachine(outcomes)
         error = outcomes[0].violation
@@ -206,7 +208,10 @@ class IsolatedTest(SeededTest):
         if isinstance(plain := in_copy(fails_and_why, _RUN_S), Death) or not plain[0]:
             return ""
         if thread := plain[1]:
-            return f"it waits for the thread {thread}, which was started outside of the simulation"
+            return (
+                f"it waits for the thread {thread}, which was started outside of the simulation; "
+                "start that thread in the test"
+            )
         starts = {}
         if end_ns := max(self.ends_ns, default=0):
             starts["the time at which earlier tests have ended"] = end_ns, EPOCH_NS + end_ns
@@ -214,7 +219,10 @@ class IsolatedTest(SeededTest):
         starts["the machine's time"] = ceil(monotonic()) * NANOSECONDS, ceil(time()) * NANOSECONDS
         for start, clocks_ns in starts.items():
             if in_copy(partial(passes_from, clocks_ns), _RUN_S) is True:
-                return f"it needs clocks that go on from {start}, but each run begins on 2026-01-01"
+                return (
+                    f"it needs clocks that go on from {start}, but each run begins on 2026-01-01; "
+                    "use only times that the test itself has read"
+                )
         return ""
 
     def _add_client(self, world: World) -> WorldHost:
@@ -281,7 +289,10 @@ def _need_of(outcome: SeedOutcome) -> str:
         if isinstance(error, NotSimulated):
             return _reason_in(str(error))
         if isinstance(error, socket.gaierror):
-            return f"it looks up a name that the simulated network does not have: {error}"
+            return (
+                f"it looks up a name that the simulated network does not have: {error}; "
+                "use a local server that the test starts"
+            )
     # The test may have caught the refusal, and gone another way than on a real machine.
     refusals = (one for one in outcome.warnings if one.fields.get("feature") == "refusal")
     return _reason_in(next(refusals, ""))

@@ -16,7 +16,7 @@ from kactors.evidence.notice import Notice
 from kactors.search.display import Display
 from kactors.search.error_locations import users_line
 from kactors.search.limits import Limits, TimeUp
-from kactors.search.runner import Runner
+from kactors.search.runner import TIME_OPTION, Runner
 
 if TYPE_CHECKING:
     from kactors.forks.stack_probe import StackProbe
@@ -32,7 +32,7 @@ def cut_off_text(activity: str, problem: TimeUp) -> Notice:
     """Return a warning about work that a limit has ended, with the user's line if there is one."""
     line = users_line(problem)
     place = f" (in {line})" if line else ""
-    return Notice("cut-off", f"the time limit cut off {activity}{place}: raise the limit")
+    return Notice("cut-off", f"the time limit cut off {activity}{place}: raise {TIME_OPTION}")
 
 
 @contextmanager

@@ -156,7 +156,7 @@ def _with_empty_plan(run: Run) -> Run:
     """Add a warning, which `Coverage.combined` keeps only if every passing run has it."""
     text = (
         "no run that passed had a fault, because each injected an empty plan: "
-        "let the subject draw faults"
+        "let your Subject put faults in the plans that it injects"
     )
     untested = {"plan": Notice("scenario-empty", text, scenario=run.scenario)}
     return attrs.evolve(run, coverage=attrs.evolve(run.coverage, untested=untested))

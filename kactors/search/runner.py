@@ -54,6 +54,8 @@ _AFTER_DEATH: Final = ("and is run once more", "again: this run is missing")
 _OVERDUE_FACTOR: Final = 5
 #: Without a finished run to compare with, a run is suspected to be endless after these seconds.
 _FIRST_RUN_S: Final = 30
+#: The option that sets the time limit, as warnings name it.
+TIME_OPTION: Final = "--max-time (in pytest, --kactors-max-time)"
 
 
 @attrs.frozen
@@ -193,7 +195,7 @@ class Runner(Limits):
             place = f" (in {line})" if line else ""
             text = (
                 f"the time limit cut off {name} after {wall_s:.0f} s{place}: "
-                "look for an endless loop, or raise the limit"
+                f"look for an endless loop, or raise {TIME_OPTION}"
             )
             if run.subject in self._longest_s or wall_s > _FIRST_RUN_S:
                 self.cut_off.append(Notice("cut-off", text))
@@ -408,7 +410,7 @@ class Runner(Limits):
         if self.out_of_time and runs < (self.wanted or 0):
             text = (
                 f"the time limit ended the search after {runs:,} of {self.wanted:,} runs: "
-                "raise the limit, or ask for fewer runs"
+                f"raise {TIME_OPTION}, or ask for fewer runs"
             )
             return (Notice("runs-left", text),)
         return ()

@@ -223,18 +223,21 @@ class HistoryCheck:
     ) -> Iterator[tuple[str, str]]:
         """Yield the name of each such option, with a warning."""
         if self.report_name and answer.page is None:
-            yield "report", f"{self.report_name} was not written: there is nothing to draw"
+            text = f"{self.report_name} was not written: there is nothing to draw"
+            yield "report", f"{text}. Leave out --report for this history"
         if history and history.transactions:
             reason = "has no effect: the transactions are checked for their isolation level"
             if self.model:
-                yield "model", f"--model {self.model} {reason}, except with --model register"
+                text = f"--model {self.model} {reason}, except with --model register"
+                yield "model", f"{text}. Leave the option out"
             if "max_steps" in self.given:
-                yield "max-steps", f"--max-steps {reason}, which needs no search"
+                yield (
+                    "max-steps",
+                    f"--max-steps {reason}, which needs no search. Leave the option out",
+                )
         elif history and "isolation" in self.given:
-            yield (
-                "isolation",
-                "--isolation has no effect: this history is checked for linearizability",
-            )
+            text = "--isolation has no effect: this history is checked for linearizability"
+            yield "isolation", f"{text}. Leave the option out"
 
 
 def _early_answer(

@@ -90,7 +90,8 @@ def test_a_time_limit_says_how_many_runs_it_left_out():
 
     assert done.exit_code == 0
     assert done.stdout.splitlines()[1].endswith(
-        "ended the search after 1 of 9 runs: raise the limit, or ask for fewer runs [runs-left]"
+        "ended the search after 1 of 9 runs: "
+        "raise --max-time (in pytest, --kactors-max-time), or ask for fewer runs [runs-left]"
     )
 
 

@@ -166,7 +166,10 @@ def test_a_search_that_has_runs_left_passes_and_says_so():
 
     assert judgement.verdict == "held"
     assert judgement.warnings == (
-        "the time limit ended the search after 1 of 2 runs: raise the limit, or ask for fewer runs",
+        (
+            "the time limit ended the search after 1 of 2 runs: "
+            "raise --max-time (in pytest, --kactors-max-time), or ask for fewer runs"
+        ),
     )
     assert not runner.judge(campaign_of((), ())).warnings
     assert not runner.judge(campaign_of(("lost",))).warnings

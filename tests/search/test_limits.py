@@ -74,7 +74,7 @@ def test_the_first_run_of_a_subject_gets_longer_before_it_may_be_endless(
     assert runner.cut_off + runner.skipped == [
         (
             f"the time limit cut off the second after {seconds} s"
-            ": look for an endless loop, or raise the limit"
+            ": look for an endless loop, or raise --max-time (in pytest, --kactors-max-time)"
         )
     ]
 

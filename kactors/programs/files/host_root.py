@@ -24,6 +24,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from kactors.evidence.notice import Notice
+from kactors.programs.errors import AS_EXECUTABLE
 from kactors.programs.files.open_files import (
     create_socket_file,
     on_machine,
@@ -177,8 +178,7 @@ class HostRoot:
                 text = (
                     f"No fault came between the writes of {self._host.name} to "
                     f"{os.path.basename(path)}, which code in C (such as dbm or mmap) has made. "
-                    "To test faults there, run the program as an executable, as in "
-                    "`env python3 service.py`."
+                    f"To test faults there, run the program {AS_EXECUTABLE}."
                 )
                 self.report(Notice("no-faults-in-c", text, host=self._host.name))
                 return
@@ -195,7 +195,7 @@ class HostRoot:
             text = (
                 f"The power failure of {self._host.name} has spared {name}, which code in C "
                 "(SQLite, ctypes or mmap) has written or moved. That can hide a missing sync: run "
-                "the program as an executable, as in `env python3 service.py`."
+                f"the program {AS_EXECUTABLE}."
             )
             self.report(Notice("file-written-in-c", text, host=self._host.name))
 

@@ -24,6 +24,7 @@ from weakref import WeakKeyDictionary, ref
 
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current
+from kactors.programs.errors import AS_EXECUTABLE
 from kactors.programs.network.new_sockets import simulate
 from kactors.programs.network.sockets import Descriptor
 from kactors.programs.network.tcp import TcpSocket
@@ -45,9 +46,7 @@ _VARIABLE: Final = re.compile(
 """The environment variables that change the calls of the original core."""
 _engines: Final[WeakKeyDictionary[Process, ref[Engine]]] = WeakKeyDictionary()
 
-_USE_REAL_GRPCIO: Final = (
-    "To test it, run the program as an executable, as in `env python3 service.py`."
-)
+_USE_REAL_GRPCIO: Final = f"To test it, run the program {AS_EXECUTABLE}."
 
 
 class Timer:

@@ -25,6 +25,7 @@ from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary, WeakSet, WeakValueDictionary
 
 from kactors.evidence.notice import Notice
+from kactors.programs.errors import AS_EXECUTABLE
 from kactors.runtime.frames import is_users_module
 
 _ABSENT: Final = object()
@@ -244,9 +245,9 @@ def review(own: Collection[str], *, is_alone: bool, undo: bool) -> list[Notice]:
         places = [change.place for change in package.changes if _lasts(change, own, is_alone)]
         if places:
             text = (
-                f"{package.name} cannot be imported afresh, so other programs, lives and worlds "
-                f"meet a program's change of {min(places)}, and runs may not repeat: run the "
-                "program as an executable, as in `env python3 service.py`."
+                f"{package.name} cannot be imported afresh, so other programs and later runs "
+                f"see a program's change of {min(places)}, and runs may not repeat: run the "
+                f"program {AS_EXECUTABLE}."
             )
             warnings.append(Notice("may-not-repeat", text, package=package.name))
         if undo:

@@ -14,6 +14,7 @@ from typing import Any, Final
 from urllib.parse import quote, unquote, urlsplit
 
 from kactors.evidence.notice import Notice
+from kactors.programs.errors import AS_EXECUTABLE
 from kactors.programs.files.host_files import HostFiles
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.patches.file_calls import Call
@@ -26,7 +27,7 @@ _OF_TIME: Final = ("date", "time", "datetime", "julianday", "unixepoch", "strfti
 _OF_KEYWORDS: Final = {"date": "date", "time": "time", "timestamp": "datetime"}
 _ATTACHING: Final = (
     "SQLite's ATTACH and VACUUM INTO were refused, because they would use a real file: use "
-    "`Connection.backup`, or run the program as an executable, as in `env python3 service.py`."
+    f"`Connection.backup`, or run the program {AS_EXECUTABLE}."
 )
 
 

@@ -14,6 +14,7 @@ from typing import Any, Final
 from kactors.errors import UntestedWarning
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current
+from kactors.programs.errors import AS_EXECUTABLE
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.imports import extensions, module_space, shared_state
 from kactors.runtime.frames import is_users_module
@@ -158,7 +159,7 @@ def _checked(name: str) -> Iterator[None]:
             "may-not-repeat",
             f"{name.partition('.')[0]} waits, or starts a thread or a task, while it is imported. "
             "Only the first run in a process imports it, so that run may not repeat: run the "
-            "program as an executable, as in `env python3 service.py`.",
+            f"program {AS_EXECUTABLE}.",
             package=name.partition(".")[0],
         )
         if process.files.host is not None:

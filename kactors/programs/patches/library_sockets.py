@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current
-from kactors.programs.errors import NotSimulated, or_as_executable
+from kactors.programs.errors import AS_EXECUTABLE, NotSimulated, or_as_executable
 from kactors.programs.patches import linking
 
 if TYPE_CHECKING:
@@ -70,8 +70,7 @@ def report(process: Process) -> None:
             _warn(
                 process,
                 f"A thread of {path.rpartition('/')[2]} has used the real network while a program "
-                "ran. If the program uses that library, run the program as an executable, as in "
-                "`env python3 service.py`.",
+                f"ran. If the program uses that library, run the program {AS_EXECUTABLE}.",
             )
 
 
@@ -101,7 +100,7 @@ def _redirect() -> None:
             _warn(
                 process,
                 f"Libraries in C may reach the real network unnoticed ({error}). If the program "
-                "uses one, run it as an executable, as in `env python3 service.py`.",
+                f"uses one, run it {AS_EXECUTABLE}.",
             )
 
 

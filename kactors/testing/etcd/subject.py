@@ -108,7 +108,8 @@ def hunt(
     """
     result = explore(StoreSubject(schedule_of), seed, numbers, Hunt())
     if result.found is None:
-        answers = Evidence("operation-acknowledged", "no request was answered", result.answered > 0)
+        lack = "no request was answered: make more runs, or give the schedules fewer faults"
+        answers = Evidence("operation-acknowledged", lack, result.answered > 0)
         require((answers, *fault_evidence(result.counts)))
     return result
 

@@ -102,9 +102,11 @@ class Node(Actor):
             return
         address = self._cluster.address(target)
         if address is None:
+            # The advice has its own line, because the first one makes the failure's signature.
             raise NodeFailed(
                 f"{self._process.name} has sent a message to {target!r}, and there is none: "
-                f"{text[:200]}",
+                f"{text[:200]}\nSend only to the 'node_ids' of 'init', to the 'src' of a request, "
+                "or to one of Maelstrom's services",
                 "unknown destination",
             )
         self._cluster.count(self._process.name, target)

@@ -51,6 +51,7 @@ _ADVICE: Final[Mapping[str, str]] = {
     "no-final-read": "Check that the nodes answer again once the faults have ended",
     "nonmonotonic-poll": "Return the messages in order, from the requested offset on",
     "nonmonotonic-send": "Give each message a higher offset than all earlier ones of its log",
+    "not-linearizable": "Let each operation see all writes that were acknowledged before it began",
     "operation-never-succeeded": "Check the handler of that request",
     "poll-skip": "Return a message only when all earlier ones of its log can be returned, too",
     "unseen-write": "Check that polls return all acknowledged messages",
@@ -101,7 +102,10 @@ class MaelstromOutcome(AcceptingOutcome):
         given = self.settings.plan
         started = sum(counts.fired for counts in self.faults.values())
         untested = _untested_faults(self.settings, started) if given is None else {}
-        idle = "no request was answered" if self.requests else "the clients made no request"
+        if self.requests:
+            idle = "no request was answered: check that the nodes reply, and set 'in_reply_to'"
+        else:
+            idle = "the clients made no request: give a longer --time-limit, or a higher --rate"
         return Coverage(
             faults_listed=len(self.plan) or len(untested),
             faults_started=started,

@@ -155,7 +155,7 @@ def other_workloads(outcome: StoreOutcome) -> list[Notice]:
     return [
         Notice(
             "operation-not-tested",
-            f"this run has not tested the workload {name}, which --schedule {number} has",
+            f"this run has not tested the workload {name}: to test it, run --schedule {number}",
             operation=name,
         )
         for number, name in enumerate(offered_workloads(outcome.methods))

@@ -121,8 +121,9 @@ class StoreOutcome(AcceptingOutcome):
             )
             untested[name] = Notice("operation-not-tested", text, operation=name)
         has_written = self.acknowledged > 0
+        lack = f"{self.lack_of_writes}. See why writes fail with: --no-faults --history FILE --logs"
         coverage = coverage_of_faults(self.faults).requiring(
-            Evidence("operation-acknowledged", self.lack_of_writes, has_written),
+            Evidence("operation-acknowledged", lack, has_written),
             history_decided(self.undecided),
         )
         limits = (*self.limits, *history_limits(self.accepted_findings))
@@ -267,6 +268,8 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                 kind, text = "start", steady.lack_of_preparation
             if steady.last_errors:
                 text += f": {steady.last_errors}"
+            if steady.is_prepared:
+                text += ". If the store only needs more time, give it a longer `recovery`"
             yield Violation(kind, "", Notice("store-not-recovered", text, check=kind))
 
     def _limits(self, methods: set[str], *, has_exits: bool) -> Iterator[Notice]:

@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+_LIMITS: Final = "`max_time`, --kactors-max-time or --kactors-runs"
 _TOGETHER: Final = 8
 _TOGETHER_ON_DASK: Final = 100
 """More runs for each job, because a worker of Dask repeats the setup for it."""
@@ -321,16 +322,22 @@ class Sweep:
         """Return the warnings, and the evidence that a sweep needs in order to pass."""
         result = self.result()
         if not self._has_begun:
-            reason = "the run without faults has not passed"
+            reason = (
+                "the run without faults has not passed: fix its failure even if it is accepted, "
+                "or allow more time"
+            )
         elif not self._points:
             reason = (
                 "no fault fits the workload: it has used neither the network nor a disk, so let it "
                 "call a service"
             )
         elif not self._singles:
-            reason = f"no fault fits the workload: allow more kinds, or other hosts than {CLIENT}"
+            reason = (
+                f"no fault fits the workload: give the sweep more `kinds`, or other `hosts` than "
+                f"{CLIENT}"
+            )
         else:
-            reason = f"the sweep {result}"
+            reason = f"the sweep {result}. If a limit has ended it, raise {_LIMITS}"
         lack = f"no fault took effect; {reason}"
         evidence = (
             *self._workload_evidence(),
@@ -384,7 +391,7 @@ class Sweep:
                 )
                 yield Notice("host-without-fault", text, host=host)
         for host in sorted({point.host for point in self._points}.difference(self._targets.hosts)):
-            text = f"the points of {host} got no fault: add all hosts in the setup"
+            text = f"{host} got no fault, because it was added late: add all hosts in the setup"
             yield Notice("host-without-fault", text, host=host)
         missed = set(self._missed)
         yield from self._runs_left([trial for trial in left if trial not in missed])
@@ -392,12 +399,18 @@ class Sweep:
             yield Notice(
                 "run-not-repeated",
                 f"{counted(len(self._missed), 'run')} did not repeat the run without faults, so "
-                "the fault never came: `check_repeatable` finds the reason",
+                "the fault never came. To find the line of your code that varies, pass a function "
+                "that runs the setup and the workload in a World to "
+                "`kactors.testing.check_repeatable`",
             )
         for error, trials in self._gave_up.items():
+            if error.fields.get("exception") == "none":  # it hangs, so there is no error to catch
+                advice = "give its calls a timeout, and let it retry"
+            else:
+                advice = "let it retry, or catch the error"
             yield error.reworded(
                 f"the workload gave up ({error}) in {len(trials):,} of the runs, so the check was "
-                f"not made: let it retry, or catch the error\n    {self._example(trials[0])}"
+                f"not made: {advice}\n    {self._example(trials[0])}"
             )
 
     def _runs_left(self, left: list[Trial]) -> Iterator[Notice]:
@@ -411,7 +424,8 @@ class Sweep:
             yield Notice(
                 "runs-left",
                 f"the core was cut short: {of_core:,} of its {len(self._order.core):,} faults were "
-                "not tried, so the result depends on the limit. Without one, the core is completed",
+                "not tried, so the result depends on the limit. The core is the first part of a "
+                f"sweep, which is the same on each machine: to complete it, remove {_LIMITS}",
                 part="core",
             )
         elif left and self._wants_all:
@@ -427,7 +441,9 @@ class Sweep:
 
     def _example(self, trial: Trial) -> str:
         strike = strike_of(trial.aims[-1], trial.point, self._runs.test.stall)
-        return f"For example when {strike}; to replay it: {self._runs.test.token(trial.aims)}"
+        token = self._runs.test.token(trial.aims)
+        option = f"--kactors-replay={token}" if self._caller.test else f'replay="{token}"'
+        return f"For example when {strike}; to replay it, pass {option}"
 
 
 def _servers_left_out(outcome: Outcome, targets: Targets) -> Iterator[Notice]:

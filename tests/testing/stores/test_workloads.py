@@ -532,7 +532,7 @@ def test_a_single_run_names_the_workloads_that_it_has_left_out():
         "transactions",
         "queue",
     ]
-    assert warnings[-1].endswith("which --schedule 3 has")
+    assert warnings[-1].endswith(": to test it, run --schedule 3")
 
 
 @pytest.mark.slow

@@ -673,7 +673,7 @@ def test_a_host_that_the_workload_adds_is_reported():
     async def workload(world):
         world.add_host("late").run_program(partial(ledger.ask, "1"))
 
-    with pytest.warns(UntestedWarning, match="the points of late got no fault"):
+    with pytest.warns(UntestedWarning, match="late got no fault, because it was added late"):
         sweep_ledger(workload=workload, check=None, kinds=[Kill])
 
 

@@ -85,7 +85,10 @@ def test_a_pass_needs_a_checked_fault_and_no_new_cause(outcomes, headline):
 
 
 def test_a_failure_without_faults_cannot_be_accepted_into_a_pass():
-    assert swept([], failed("known")).reason.endswith("the run without faults has not passed")
+    assert swept([], failed("known")).reason.endswith(
+        "the run without faults has not passed: fix its failure even if it is accepted, "
+        "or allow more time"
+    )
     assert swept([], failed("new")).verdict == "violated"
 
 
@@ -388,7 +391,11 @@ def point_of(host):
         ([GAVE_UP] * 2, CALM, ["the workload gave up (OSError) in 2 of the runs"]),
         ([Outcome(warnings=(Notice("cut-off", "odd"),))] * 2, CALM, ["odd\n    For example when"]),
         ([Outcome()], Outcome(events=POINTS[:1], warnings=(Notice("cut-off", "odd"),)), ["odd"]),
-        ([Outcome()], Outcome(events=(POINTS[0], point_of("late"))), ["the points of late got no"]),
+        (
+            [Outcome()],
+            Outcome(events=(POINTS[0], point_of("late"))),
+            ["late got no fault, because"],
+        ),
     ],
 )
 def test_a_sweep_warns_of_each_part_that_it_has_not_tested(outcomes, calm, words):

@@ -70,7 +70,11 @@ def hunt_evidence(tested: Implementation, acceptance: Acceptance, writes: float)
     evidence = []
     for violation in getattr(tested, "violations", ()):
         summary = summary_of(violation)
-        lack = f"no run has repeated this failure of the calibration: {violation.finding.with_id}"
+        lack = (
+            "no run has repeated a failure of the calibration, the first runs that measure your "
+            "Raft and cannot be replayed. Look for the bug in your Raft, make more runs to get a "
+            f"replay, or accept its id if it is known. The failure: {violation.finding.with_id}"
+        )
         is_accepted = acceptance.accepts(summary)
         evidence.append(Evidence("calibration-passed", lack, is_accepted, in_every_run=True))
     # A cluster that does nothing is safe, and its liveness may have been left out.

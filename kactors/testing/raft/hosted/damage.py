@@ -79,5 +79,6 @@ def consequence(raft: "HostedRaft", outcome: RaftOutcome) -> str:
             )
     return (
         f"None of {_TRIES} schedules that were aimed at this has shown two leaders or a lost "
-        "entry. If the member remembers it elsewhere, let STATE point there."
+        "entry. If the member remembers it elsewhere, name that attribute in the dictionary "
+        "STATE of the file that defines start()."
     )

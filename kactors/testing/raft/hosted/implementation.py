@@ -195,7 +195,8 @@ class HostedRaft(Adapter):
             if part != "commit_index" or "log" in self.layout.paths:
                 text = (
                     f"the {part.replace('_', ' ')} of {self.name} is not observed, so these rules "
-                    f"were not checked: {_RULES[part]}; let STATE point to {part!r}"
+                    f"were not checked: {_RULES[part]}; in the file that defines start(), set "
+                    f'STATE = {{"{part}": "ATTRIBUTE"}} to the attribute of a member that holds it'
                 )
                 yield Notice("state-not-observed", text, part=part)
         if not self.start_ms:
@@ -233,7 +234,7 @@ class HostedRaft(Adapter):
             yield Notice(
                 "election-timeout-uncertain",
                 "the election timeout could not be measured, so faults may have been too short or "
-                "too long: set ELECTION_TIMEOUT to its seconds",
+                "too long: set ELECTION_TIMEOUT to its seconds in the file that defines start()",
             )
 
     @property

@@ -23,12 +23,14 @@ if TYPE_CHECKING:
 #: Longer than the steps of one update take, and shorter than any message.
 _REST_NS: Final = 50_000
 _COMPACTED: Final = (
-    "the log was compacted, so the rules about logs were not checked after that: let STATE point "
-    "to 'first_index', a number that grows by one with each entry that is dropped"
+    "the log was compacted, so the rules about logs were not checked after that: in the file "
+    'that defines start(), set STATE = {"first_index": "ATTRIBUTE"} to the attribute of a member '
+    "that grows by one with each entry that is dropped"
 )
 _NO_CANDIDATES: Final = (
-    "no member was seen as a candidate, so one vote in a term was not checked: let STATE point to "
-    "a 'role' that tells candidates from followers"
+    "no member was seen as a candidate, so one vote in a term was not checked: in the file that "
+    'defines start(), set STATE = {"role": "ATTRIBUTE"} to the attribute of a member that tells '
+    "candidates from followers"
 )
 
 
@@ -88,7 +90,8 @@ class Watch:
                 why = "it waits for a lock" if isinstance(error, _Blocked) else located(error)
                 text = (
                     f"at times a member's state could not be read: {why}; "
-                    "let STATE point to values that can always be read"
+                    "in the file that defines start(), let the dictionary STATE name attributes "
+                    "or functions that can always be read"
                 )
                 self._world.warn(Notice("state-unreadable", text))
             return

@@ -308,7 +308,8 @@ class HostedWorld(World):
         if entry is None and index > self._committed:
             self.lose_sight_of_logs(
                 "entries were compacted before they were seen, so the rules about logs were not "
-                "checked after that"
+                "checked after that: let the Raft keep its latest committed entries when it "
+                "compacts its log"
             )
         elif entry is not None and self.sees_logs:
             answers, reads = self.implementation.answers, bool(self.implementation.capabilities)

@@ -102,7 +102,7 @@ def conclude(
     is_short = runner.out_of_time and campaign.runs < _SCHEDULES_MIN
     if is_short and isinstance(tested, HostedRaft) and not campaign.failures:
         text = (
-            f"the time limit allowed too few schedules ({campaign.runs}), because even common bugs "
+            f"the time limit allowed too few schedules ({campaign.runs}); even common bugs "
             f"can take {_SCHEDULES_MIN} to appear: raise --max-time or --jobs"
         )
         warnings.append(Notice("too-few-schedules", text))
