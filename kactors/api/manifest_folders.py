@@ -38,7 +38,10 @@ _LIKELY_KEY: Final = re.compile(
 )
 #: The warning for each sort of file that is not read; the braces stand for the paths.
 _NOT_READ: Final = {
-    "other": "not read, as they are not manifests: {}. A manifest needs apiVersion and kind",
+    "other": (
+        "not read, as they are not manifests: {}. A manifest needs apiVersion and kind; if these "
+        "are other files, no action is needed"
+    ),
     "package": "not read, as they are charts or kustomizations: {}. To read one, give its path",
     "hidden": "not read, as they are hidden or dependencies: {}. To read one, give its path",
     "unreadable": "not read, as they cannot be opened as files: {}. Check permissions and links",

@@ -11,6 +11,11 @@ _REMEDIES: Final = {
         "The figures of a run with invalid placements cannot be trusted. Check the scheduler's "
         "plugins and configuration, and that the pods fit on the nodes."
     ),
+    "exception": "Correct the plugin at the line that is named, and measure again.",
+    "workload-failed": (
+        "A workload that has failed has no valid figures. Correct the cause in the workload or the "
+        "scheduler, and measure again."
+    ),
     "threshold-missed": (
         "The speed depends on the machine. Measure again on an idle one, or adapt the workload's "
         "threshold to yours."

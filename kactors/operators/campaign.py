@@ -47,9 +47,22 @@ from kactors.search.runner import Job, Runner
 __all__ = ["Workload", "perturb"]
 
 _IDLE: Final = "{} wrote nothing, so nothing of it was tested"
-_WAITS: Final = "; it may be waiting for something, such as an answer from a simulated container"
-_NO_AIM: Final = "{} did nothing at which the patterns could aim"
-_UNCHANGED: Final = "the change of no workload has had an effect"
+_WAITS: Final = (
+    "; it may be waiting for something, such as an answer from a simulated container: give that "
+    "container's image with --images"
+)
+_CHECK_WATCHES: Final = ": check that it watches the kinds and the namespace of the workloads"
+_NO_AIM: Final = (
+    "{} did nothing at which the patterns could aim: choose other kinds of faults with --fault, "
+    "or add workloads that it acts on"
+)
+_ALL_SKIPPED: Final = (
+    "no workload could be tested: make at least one pass without faults, as its warning describes"
+)
+_UNCHANGED: Final = (
+    "the change of no workload has had an effect: check that the controller reacts to updates of "
+    "its resources, or select other workloads with --workload"
+)
 #: The cost of forking for a job, in virtual seconds. The parts share virtual time and not real
 #: time, so that a campaign in one process always runs its jobs in the same order.
 _FORK_COST_S: Final = 100
@@ -277,7 +290,10 @@ class _Campaign:
             key: text for key, text in coverage.untested.items() if not key.startswith("fault ")
         }
         for title, why in faults.idle.items():
-            text = f"{title} was not tested: {why}"
+            text = (
+                f"{title} was not tested: {why}; if it should act there, check what it watches; "
+                "otherwise no action is needed"
+            )
             untested[title] = Notice("workload-not-tested", text, workload=title, reason="idle")
         changes = self.specs.effective  # the number of changes of specs that have had an effect
         runs = coverage.runs + changes
@@ -292,7 +308,9 @@ class _Campaign:
                 fault_took_effect(observed=had_effect),
                 Evidence(
                     "run-judged",
-                    "none of the runs with faults was judged (the warnings say why)",
+                    "none of the runs with faults was judged: if the operator waits for a "
+                    "simulated database, give its image with --images; if the processes of runs "
+                    "have died, run the command again",
                     was_judged,
                 ),
             )
@@ -312,13 +330,16 @@ class _Campaign:
         perturbed = [prepared for prepared in faults.prepared if prepared.workload.since_s < inf]
         names = {prepared.workload.scenario.name for prepared in perturbed}
         if self.specs.samples and not faults.prepared:
-            return "no sample comes up even without faults, so no fault was run"
+            return (
+                "no sample comes up even without faults, so no fault was run: correct the "
+                "samples, or give what they wait for with --samples or --images"
+            )
         if faults.idle and faults.idle.keys() == names and not self.specs.effective:
             if faults.writes:
                 return _UNCHANGED
             has_pods = any(prepared.trial.observed.has_pods for prepared in perturbed)
-            return _IDLE.format(name) + (_WAITS if has_pods else "")
+            return _IDLE.format(name) + (_WAITS if has_pods else _CHECK_WATCHES)
         if not (ledger.planned.total() or faults.unreached):
-            why = "no workload could be tested" if ledger.skipped else _NO_AIM.format(name)
+            why = _ALL_SKIPPED if ledger.skipped else _NO_AIM.format(name)
             return f"no plan was run, because {why}"
         return ""

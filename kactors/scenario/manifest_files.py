@@ -88,8 +88,9 @@ def manifests(
         again = read_for_user(path, attrs.evolve(options, earlier=None if upgrade else source))
         if again.objects != source.objects:
             text = (
-                f"{path} renders differently each time, as with random passwords, so only a replay "
-                "file in YAML repeats a run exactly: set those values"
+                f"{path} renders differently each time, as with random passwords, so only a "
+                "replay file in YAML repeats a run exactly: set those values to fixed ones, with "
+                "`values` or `set` beside the chart's path in the scenario"
             )
             warning = Notice("unrepeatable-chart", text)
             warnings.warn(UnrepeatableChart(warning), stacklevel=2)

@@ -45,7 +45,8 @@ def test_an_empty_campaign_says_what_it_lacks():
         judgement_after(started=0).reason == "none of the faults had an effect: check their targets"
     )
     assert judgement_after(is_judged=False).reason == (
-        "none of the runs with faults was judged (the warnings say why)"
+        "none of the runs with faults was judged: if the operator waits for a simulated database, "
+        "give its image with --images; if the processes of runs have died, run the command again"
     )
 
 

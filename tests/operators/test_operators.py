@@ -183,7 +183,10 @@ def test_an_operator_that_only_elects_a_leader_is_not_tested() -> None:
     scenario = Scenario(name="idle", topology=topology, programs=programs, chaos_s=1)
     result = perturb(scenario, "manager", patterns=("leaders",))
 
-    assert result.judgement().reason == "manager wrote nothing, so nothing of it was tested"
+    assert result.judgement().reason == (
+        "manager wrote nothing, so nothing of it was tested: check that it watches the kinds and "
+        "the namespace of the workloads"
+    )
 
 
 @pytest.mark.slow

@@ -99,7 +99,10 @@ def test_changes_that_are_refused_or_have_no_effect_test_nothing(perturbed):
     refused, ineffective = result["warnings"]
 
     assert (result["runs"], result["plans"]) == (1, 1)
-    assert result["inconclusive"] == "no change of the spec has had an effect"
+    assert result["inconclusive"] == (
+        "no change of the spec has had an effect: check that the operator reacts to updates of "
+        "the sample, or give a sample with more fields with --samples"
+    )
     assert refused.endswith(
         "were refused, and do not count as runs: zone-set; check that the refusals are intended"
     )

@@ -158,9 +158,13 @@ def test_a_baseline_excuses_known_findings_and_not_a_longer_outage(single):
 def test_a_workload_that_the_simulation_cannot_start_makes_the_result_inconclusive():
     broken = Web("broken")
     broken.container["image"] = "<your image>"
-    judgement = run([*Web().objects, *broken.objects]).judgement
+    result = run([*Web().objects, *broken.objects])
+    judgement = result.judgement
     assert judgement.verdict == "inconclusive"
-    assert judgement.reason == "broken did not come up (the warnings say why)"
+    assert judgement.reason == (
+        f"broken did not come up ({result.trial.down['broken']}): correct the manifests, or "
+        "supply what the pods wait for"
+    )
     assert any("invalid reference format" in warning for warning in judgement.warnings)
 
 

@@ -183,7 +183,10 @@ def test_a_parent_that_does_not_render_comes_first_and_its_children_share_a_row(
     status, entries, _ = survey("--from=HEAD", "--markdown=../summary.md")
     assert (status, [*entries]) == (3, ["a@root", "b@root", "other", "root"])
     headline, *lines = Path("../summary.md").read_text().splitlines()
-    assert headline.endswith("not checked: root and other")
+    assert headline.endswith(
+        "not checked: root and other; correct the problem that is listed for each, and run the "
+        "check again"
+    )
     parent, rest, _ = [line for line in lines if "| not checked |" in line]
     assert "a typo" in parent
     assert rest == "| 2 applications that it deploys | not checked | |"
@@ -549,7 +552,9 @@ def test_an_application_without_a_verdict_keeps_the_repository_from_passing():
     write({"web/all.yaml": Web().objects})
     status, entries, result = survey("--strict")
     assert (status, entries["web"]["status"]) == (3, "checked")
-    assert result["inconclusive"] == "no verdict for web"
+    reason = entries["web"]["result"]["inconclusive"]
+    assert "strict" in reason
+    assert result["inconclusive"] == f"no verdict for web (web: {reason})"
 
 
 @pytest.mark.slow

@@ -82,7 +82,10 @@ def test_the_basic_evidence_cannot_be_waived():
 def test_a_run_whose_process_has_died_prevents_a_pass_and_a_new_baseline():
     result = check(trial={"is_complete": False, "lost": [Notice("runs-lost", "it died")]})
     assert result.judgement.reason == "a run is missing"
-    assert result.why_incomplete == "not all events were run (the warnings say why)"
+    assert result.why_incomplete == (
+        "not all events were run: correct the errors that the warnings report, and run the check "
+        "again"
+    )
 
 
 @pytest.mark.reports("applications-read")
@@ -91,7 +94,8 @@ def test_each_unread_application_has_to_be_accepted(code):
     unread = [Notice(code, f"{name} is left out", names=name) for name in ("blog", "shop")]
     partly = check(ignored=unread, accept=[unread[0].id])
     assert partly.judgement.reason == (
-        "a part of the application was left out (the warnings say why)"
+        "a part of the application was left out: check that part on its own, and then give "
+        f"--accept the id of each warning {code}"
     )
     assert partly.why_incomplete == partly.judgement.reason
     for accept in ([one.id for one in unread], ["missing-evidence:applications-read"]):
@@ -117,9 +121,11 @@ def test_an_app_of_apps_does_not_pass_with_only_its_own_workload(options):
 def test_an_argo_rollout_without_its_template_counts_neither_as_checked_nor_as_empty():
     objects = [*Web().objects, ROLLOUT]
     assert check(objects).judgement.reason == (
-        "the pods of Rollout canary were not tested (the warnings say why)"
+        "the pods of Rollout canary were not tested, because an operator creates them: test them "
+        "in a real cluster, and then give --accept operator-not-run"
     )
-    assert check(objects, accept=["operator-not-run:Rollout-canary"]).judgement.verdict == "held"
+    for accepted in ("operator-not-run:Rollout-canary", "operator-not-run"):
+        assert check(objects, accept=[accepted]).judgement.verdict == "held"
     with pytest.raises(InvalidScenario, match=r"cannot be checked: .*Rollout canary"):
         check([ROLLOUT])
 
@@ -154,7 +160,8 @@ def test_jsonnet_counts_as_unread_unless_argo_cd_excludes_it(read, exclude, code
 def test_a_doubtful_failure_of_helm_has_to_be_accepted():
     trial = {"failures": [("install", Failure("refused", "install", ROLLOUT, "no such kind"))]}
     assert check(trial=trial).judgement.reason == (
-        "Helm has failed, perhaps only in the simulation (the warnings say why)"
+        "Helm has failed, perhaps only in the simulation: deploy the release to a real test "
+        "cluster, and if that works, give --accept deployer-failed"
     )
     assert check(trial=trial, accept=["deployer-failed"]).judgement.verdict == "held"
 
@@ -345,7 +352,11 @@ def test_a_cluster_that_does_not_come_up_is_no_pass():
 
     with patch("kactors.resilience.runs.trial._install", fail):
         judgement = Check().run(Web().objects).judgement
-    assert (judgement.verdict, judgement.warnings) == ("inconclusive", ("no leader",))
+    warning = (
+        "no leader; no event was run, so correct the object that this names, or the file of "
+        "--cluster, and run the check again"
+    )
+    assert (judgement.verdict, judgement.warnings) == ("inconclusive", (warning,))
 
 
 @pytest.mark.reports("job-not-finished")

@@ -93,6 +93,8 @@ def warnings_of(checker, now_s, **options):
     return [str(text) for _, text in checker.untested(Moment(now_s), **options)]
 
 
+NOT_JUDGED = "the goal 'g' was not judged"
+ADVICE = "check that what the goal measures occurs, or give a longer chaos_s"
 UNMATCHED = "no such thing; check the names and the namespace in the goal"
 
 
@@ -107,8 +109,8 @@ UNMATCHED = "no such thing; check the names and the namespace in the goal"
             True,
             [f"the goal 'g' names what never existed: {UNMATCHED}"],
         ),
-        (Always("g", Unclear(9), after=4), False, ["the goal 'g' was not judged: too early"]),
-        (Eventually("g", Later(9)), False, ["the goal 'g' was not judged: it is only 4"]),
+        (Always("g", Unclear(9), after=4), False, [f"{NOT_JUDGED}: too early; {ADVICE}"]),
+        (Eventually("g", Later(9)), False, [f"{NOT_JUDGED}: it is only 4; {ADVICE}"]),
         (Eventually("g", Later(9), within=1), True, []),
     ],
 )

@@ -26,7 +26,9 @@ def test_lines_of_one_millisecond_are_listed_in_their_order():
 def test_long_values_are_shown_where_they_differ():
     ours, theirs, other = ("x" * 300 + end + "y" * 300 for end in "123")
     differences = (Difference("a", "data", ours, theirs), Difference("b", "data", ours, other))
-    _, _, first, _, second = comparison_lines(Comparison("s", 0, {}, None, None, differences))
+    comparison = Comparison("s", 0, {}, None, None, differences)
+    _, _, first, _, second, remedy = comparison_lines(comparison)
+    assert remedy.endswith("correct them, or accept the differences that are intended.")
     assert all(part in first for part in ("built-in ...x", "x1y", "x2y", "y..., programs"))
     assert "x3y" in second
 

@@ -58,7 +58,10 @@ class Session:
         if runner.out_of_time:
             lack = "the time limit ended the measurement: raise --max-time"
         else:
-            lack = "it is incomplete"
+            lack = (
+                "the measurement is incomplete: correct any error above, and run it again to its "
+                "end"
+            )
         evidence = (
             Evidence("measurement-finished", lack, self.complete),
             Evidence(

@@ -97,6 +97,6 @@ def ignored_input(objects: Iterable[Object], opened: frozenset[str]) -> Iterator
             if any(device.get("bindingConditions") for device in devices):
                 text = (
                     "no driver sets the bindingConditions of devices, so no pod waits for them; "
-                    "expect longer waits in a real cluster"
+                    "expect longer waits in a real cluster; this needs no action"
                 )
                 yield omission("bindingConditions", text)

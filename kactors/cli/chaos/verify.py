@@ -124,5 +124,11 @@ def verify(
         echo(f"{opening}: no two runs were compared.", err=True)
     elif not is_stdout(json_file):
         echo(difference or f"the same: {verification.events} events, digest {verification.digest}")
+        if difference:
+            echo(
+                "Look in the code that made this event for iteration over a set, or for a clock, "
+                "random numbers or files from outside the simulation.",
+                err=True,
+            )
     echo_notices(attrs.evolve(judgement, findings=()))  # this command has no --accept
     context.exit(VIOLATED if interrupted else judgement.exit_status)

@@ -137,7 +137,8 @@ class FaultCampaign:
             ledger.skip(
                 scenario.name,
                 "fails",
-                f"{scenario.name} was not tested any further: it fails without faults",
+                f"{scenario.name} was not tested any further: it fails without faults; correct "
+                "that failure first",
             )
             return None
         if workload.since_s < inf and (missing := _held_up_work(workload, observed)):
@@ -146,7 +147,7 @@ class FaultCampaign:
                 scenario.name,
                 "waits",
                 f"{scenario.name} was not tested: {name} {missing}, probably because it waits for "
-                "a simulated container",
+                "a simulated container; give that container's image with --images",
             )
             return None
         if workload.is_variant and prepared.effects in (one.effects for one in self.prepared):
@@ -237,7 +238,11 @@ class FaultCampaign:
         if trial and not problem:
             if replicas and len({write.host for write, _ in trial.observed.writes}) > 1:
                 ledger.skip(
-                    name, "replicas", f"both replicas in {name} write: they may have one identity"
+                    name,
+                    "replicas",
+                    f"both replicas in {name} write: they may have one identity; check that "
+                    "leader election is on, and that each replica has its own identity, such "
+                    "as its pod's name",
                 )
                 return None
             return Prepared(reference.workload, trial, list(reference.ends))
@@ -245,13 +250,22 @@ class FaultCampaign:
         ledger.calls |= dict.fromkeys(trial.observed.calls if trial else ())
         is_sample = reference.is_unsettled and workload.needs_writes
         if is_sample and self.on_prepared(reference.workload, reference.observed, settles=False):
-            ledger.skip(name, "down", f"{problem}\n  so it gets no faults, but its spec is changed")
+            ledger.skip(
+                name,
+                "down",
+                f"{problem}\n  so it gets no faults, but its spec is changed; to have faults "
+                "tested too, make its pods become ready",
+            )
             return None
         # These would be the same for each workload.
         is_general = not reference.is_up or reference.cannot_start
         if not (self.prepared or ledger.skipped) and (is_general or not self.waiting):
             raise problem
-        ledger.skip(name, "no-reference", str(problem))
+        if workload.since_s and problem.refusal:
+            advice = "if the refusal is intended, no action is needed"
+        else:
+            advice = "correct that to have this workload tested"
+        ledger.skip(name, "no-reference", f"{problem}\n  {advice}")
         return None
 
 

@@ -138,7 +138,10 @@ class Repository:
             return read_source(package, self._options).objects
         except InvalidScenario as problem:
             reason = " ".join(str(problem).split())[:_REASON_MAX]
-            text = f"the files of {package} were read one by one: {reason}"
+            text = (
+                f"the files of {package} were read one by one: {reason}; correct that error to "
+                "have the folder rendered as a whole"
+            )
             self._ignored.append(Notice("part-not-built", text, kind="package", name=package.name))
             return ()
 

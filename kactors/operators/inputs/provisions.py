@@ -109,7 +109,10 @@ class Needs:
             is_needed = obj == self.installation.definition_of(self.sample) or kind_of(obj) == "Pod"
             if {kind_of(obj), name_of(obj)} <= words and not is_needed:
                 title = f"{kind_of(obj)} {name_of(obj)}"
-                text = f"{title} was not applied: {self.failure.reason[:300]}"
+                text = (
+                    f"{title} was not applied: {self.failure.reason[:300]}; correct its manifest "
+                    "if the operator needs it"
+                )
                 warning = Notice("setup-changed", text, change="omission", names=title)
                 omitted = (*self.provisions.omitted, title)
                 yield warning, attrs.evolve(self.provisions, omitted=omitted)

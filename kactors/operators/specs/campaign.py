@@ -195,7 +195,10 @@ class SpecCampaign:
     def _give_up(self, sample: Sample, reason: str) -> float:
         name = name_of(sample.subject.sample)
         self.ledger.skip(
-            name, "spec", f"the spec of {name} was not changed any further, because {reason}"
+            name,
+            "spec",
+            f"the spec of {name} was not changed any further, because {reason}; correct that, "
+            "and run the command again",
         )
         sample.checks.queue.clear()
         return 0.0
@@ -314,9 +317,18 @@ class SpecCampaign:
     def why_untested(self) -> str:
         """Return why the changes have tested nothing, given that none has had an effect."""
         if any(tried.pattern == PATTERN for tried in self.ledger.tried):
-            return "no change of the spec has had an effect"
-        is_refused = any(one.refused for one in self.samples) and not self.ledger.planned[PATTERN]
-        return "every change of the spec was refused" if is_refused else ""
+            return (
+                "no change of the spec has had an effect: check that the operator reacts to "
+                "updates of the sample, or give a sample with more fields with --samples"
+            )
+        refused = [change for sample in self.samples for change in sample.refused]
+        if not refused or self.ledger.planned[PATTERN]:
+            return ""
+        return (
+            f"every change of the spec was refused ({listed(refused, _NAMED_MAX)}): check that "
+            "the CRD's validation rules and the webhooks allow updates, or give a sample with "
+            "fields that may change with --samples"
+        )
 
     def warnings(self) -> Iterator[Notice]:
         """Yield a sentence for each kind of change that could not be judged."""

@@ -158,7 +158,8 @@ class FixSearch:
         try:
             self._search()
         except RenderingLost as problem:
-            self.final, self.lost = None, [Notice("runs-lost", str(problem))]
+            text = f"{problem}; run the check again to have the fixes verified"
+            self.final, self.lost = None, [Notice("runs-lost", text)]
 
     def _search(self) -> None:
         while True:

@@ -70,7 +70,10 @@ def unrendered(objects: Iterable[Object]) -> list[Notice]:
     """Return a warning if there are applications among objects that are checked as they are."""
     if not (names := [name_of(obj) for obj in objects if is_application(obj)]):
         return []
-    text = f"applications were not rendered: {listed(names)}. Save each in a file, and check that"
+    text = (
+        f"applications were not rendered: {listed(names)}. Save each in a file, and check that "
+        "file with `kactors run`"
+    )
     return [Notice("application-not-rendered", text, names=as_field(names))]
 
 

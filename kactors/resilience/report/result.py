@@ -35,10 +35,9 @@ from kactors.scenario.why.explanation import Explanation
 PLACEHOLDERS: Final = (
     "Do not apply this as shown: some values are redacted. --patches DIR writes the real ones."
 )
-#: The end of a reason for an inconclusive verdict, whose details and remedy are in warnings.
-_SEE_WARNINGS: Final = "(the warnings say why)"
-_NOT_ALL_EVENTS: Final = f"not all events were run {_SEE_WARNINGS}"
-_UNREAD: Final = f"a part of the application was left out {_SEE_WARNINGS}"
+_NOT_ALL_EVENTS: Final = (
+    "not all events were run: correct the errors that the warnings report, and run the check again"
+)
 #: The codes of the warnings that say why evidence is missing.
 _REASONS: Final = {
     "applications-read": UNREAD,
@@ -133,9 +132,27 @@ class Result:
         trial, codes = self.trial, {warning.code for warning in self.untested}
         custom = trial.installation.release.custom.workloads
         has_impacts = any(impacts for _, impacts in trial.runs)
-        down = f"{listed(trial.down)} did not come up {_SEE_WARNINGS}"
-        deployer = trial.installation.lifecycle.deployer
-        doubt = f"{deployer} has failed, perhaps only in the simulation {_SEE_WARNINGS}"
+        causes = self.redactor.mask(listed(trial.down.values(), most=1))
+        down = (
+            f"{listed(trial.down)} did not come up ({causes}): correct the manifests, or supply "
+            "what the pods wait for"
+        )
+        # The texts of evidence that can be waived do not quote the warnings. Otherwise an
+        # --accept-warning for one of several causes would waive all of them.
+        unread_codes = [code for code in UNREAD if code in codes]
+        unread = (
+            "a part of the application was left out: check that part on its own, and then give "
+            f"--accept the id of each warning {listed(unread_codes)}"
+        )
+        without_operator = (
+            f"the pods of {listed(custom)} were not tested, because an operator creates them: "
+            "test them in a real cluster, and then give --accept operator-not-run"
+        )
+        doubt = (
+            f"{trial.installation.lifecycle.deployer} has failed, perhaps only in the simulation: "
+            "deploy the release to a real test cluster, and if that works, give --accept "
+            "deployer-failed"
+        )
         # A run whose process has died counts as a missing one.
         has_ended = trial.is_complete or bool(trial.lost)
         return (
@@ -146,13 +163,8 @@ class Result:
                 "no event applied to any workload (select other events with --event)",
                 has_impacts,
             ),
-            Evidence("applications-read", _UNREAD, codes.isdisjoint(UNREAD), can_be_waived=True),
-            Evidence(
-                "pod-templates-ran",
-                f"the pods of {listed(custom)} were not tested {_SEE_WARNINGS}",
-                not custom,
-                can_be_waived=True,
-            ),
+            Evidence("applications-read", unread, not unread_codes, can_be_waived=True),
+            Evidence("pod-templates-ran", without_operator, not custom, can_be_waived=True),
             Evidence("deployer-succeeded", doubt, not trial.doubts, can_be_waived=True),
         )
 

@@ -26,7 +26,10 @@ def _without_old_release(tree: Tree, reason: object, baseline: Baseline | None) 
     text = f"the version of {tree.title} cannot be checked, so there was no upgrade from it"
     if baseline is None:
         text += ", and no finding counts as known"
-    text += f": {' '.join(str(reason).split())}"
+    text += (
+        f": {' '.join(str(reason).split())}; to test the upgrade, give --from a version without "
+        "this problem"
+    )
     return Earlier(None, baseline, (Notice("old-release-not-read", text),))
 
 

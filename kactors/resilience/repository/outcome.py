@@ -115,6 +115,14 @@ class Outcome:
         reports = {entry.name: entry.report.judgement for entry in self.entries if entry.report}
         unchecked = [entry.name for entry in self.rows if entry.status is Status.NOT_CHECKED]
         undecided = [name for name, one in reports.items() if one.verdict == "inconclusive"]
+        not_checked = (
+            f"not checked: {listed(unchecked)}; correct the problem that is listed for each, and "
+            "run the check again"
+        )
+        no_verdict = f"no verdict for {listed(undecided)}"
+        if undecided:
+            first = undecided[0]
+            no_verdict += f" ({first}: {reports[first].reason})"
         evidence = (
             Evidence(
                 "application-found",
@@ -122,8 +130,8 @@ class Outcome:
                 "manifests",
                 bool(self.entries),
             ),
-            Evidence("applications-checked", f"not checked: {listed(unchecked)}", not unchecked),
-            Evidence("applications-judged", f"no verdict for {listed(undecided)}", not undecided),
+            Evidence("applications-checked", not_checked, not unchecked),
+            Evidence("applications-judged", no_verdict, not undecided),
         )
         findings = [entry.finding for entry in self.entries if entry.finding]
         findings += (_of(name, one) for name in reports for one in reports[name].findings)

@@ -151,7 +151,7 @@ class Survey:
             for name in sorted(self._baselines.keys() - {one.name for one in every}):
                 text = (
                     f"{name} of the baseline is no longer deployed, or has another name; if that "
-                    "is intended, write the baseline again"
+                    "is intended, write the baseline again with --json"
                 )
                 self._warnings.append(Notice("application-removed", text, application=name))
 
@@ -267,7 +267,10 @@ class Survey:
             elif old and old.is_deployed and old.lineage[-1] != one.lineage[-1]:
                 self._progress(f"looking for the data of {old.name}")
                 if note := data_note(old, olds):
-                    text = f"{old.lineage[-1]} is deleted, as {one.name} replaces it. {note}"
+                    text = (
+                        f"{old.lineage[-1]} is deleted, as {one.name} replaces it. {note}. Retain "
+                        "or back up the data before you deploy"
+                    )
                     self._warnings.append(Notice("application-removed", text, application=old.name))
 
     def _doubt_removals(self, news: Sequence[Application], paired: Container[Application]) -> None:

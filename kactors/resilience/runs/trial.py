@@ -205,7 +205,10 @@ def run_trial(
 def cut_off(activity: str, line: str) -> Notice:
     """Return the warning about work that Ctrl-C or the time limit has ended at a user's line."""
     place = f" (in {line})" if line else ""
-    return Notice("cut-off", f"{activity} was cut off{place}; allow more time to let it finish")
+    return Notice(
+        "cut-off",
+        f"{activity} was cut off{place}; allow more time to let it finish, with --max-time",
+    )
 
 
 @contextmanager
@@ -221,9 +224,12 @@ def _test_release(environment: RunEnvironment, trial: Trial, run: _Run) -> None:
     installation = trial.installation
     _install(environment, installation)
     if not environment.is_up:
-        trial.warnings += [
-            Notice("cluster-not-up", violation.text) for violation in environment.violations
-        ]
+        for violation in environment.violations:
+            text = (
+                f"{violation.text}; no event was run, so correct the object that this names, or "
+                "the file of --cluster, and run the check again"
+            )
+            trial.warnings.append(Notice("cluster-not-up", text))
         return
     refused = _refused_objects(environment)
     trial.failures += [(INSTALL, failure) for failure in _failures_in(environment)]
@@ -394,7 +400,10 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
             if any(trial.installation.is_real(c["image"]) for c in workload.containers):
                 for tail in environment.logs.tails_of_pod(workload.namespace, name_of(unready[0])):
                     lines = " | ".join(printable(line.text) for line in tail.lines[-_LOG_LINES:])
-                    text = f"the log of {tail.source} ends with: {lines}"
+                    text = (
+                        f"the log of {tail.source} ends with: {lines}; use it to find out why the "
+                        "pod is not ready"
+                    )
                     trial.warnings.append(
                         Notice("workload-not-tested", text, workload=workload.label, reason="down")
                     )

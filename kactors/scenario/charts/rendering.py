@@ -133,8 +133,9 @@ def _upgrade(chart: Path, options: ChartOptions, installation: Source) -> Source
         return render(RenderingApi(options, map(type_of, first_revision.objects)))
     except RenderingRefused:  # its message may quote a whole Secret
         text = (
-            "the upgrade was rendered with the revision 1, since helm refuses one of its objects: "
-            "run `helm upgrade --dry-run` to see which"
+            "the upgrade was rendered with the revision 1, since helm refuses one of its "
+            "objects: run `helm upgrade --dry-run` to see which, and correct it. Until then, "
+            "templates that read `.Release.Revision` see 1, as in an installation"
         )
         return _with_warning(first_revision, Notice("upgrade-not-rendered", text, reason="invalid"))
 

@@ -36,6 +36,11 @@ def comparison_lines(comparison: Comparison, *, out_of_time: bool = False) -> It
         first = next((n for n, one in enumerate(ours) if one != theirs[n : n + 1]), len(ours))
         values = f"built-in {_excerpt(ours, first)}, programs {_excerpt(theirs, first)}"
         yield f"    {field or 'number'}: {values}"
+    if objects:
+        yield (
+            "  Your programs leave another final state than the built-in components: correct them, "
+            "or accept the differences that are intended."
+        )
 
 
 def _value_text(value: Any) -> str:

@@ -168,8 +168,12 @@ def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> st
         if isinstance(fault, PodNetworkFault) and not hint:
             return _no_packets(fault, environment)
         if narrower and not hint:
-            return f"no pod of `{query}` was running `{'` and `'.join(narrower)}`"
-        return f"no running pod matched `{query}`{hint}"
+            return (
+                f"no pod of `{query}` was running `{'` and `'.join(narrower)}`; check the name of "
+                "the container or process in the fault"
+            )
+        advice = hint or "; check the fault's pods, and that they run when it starts"
+        return f"no running pod matched `{query}`{advice}"
     if missing := _missing_volume(fault, known):
         return missing
     hints = _hints_for_roles(fault.hosts(), environment)
@@ -179,7 +183,10 @@ def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> st
 def _no_packets(fault: "PodNetworkFault", environment: RunEnvironment) -> str:
     """Return why a fault of pods' networks has met no packet, although its pods may exist."""
     if not fault.peers:
-        return f"it met no packet of a running pod of `{fault.pods}`"
+        return (
+            f"it met no packet of a running pod of `{fault.pods}`; check that these pods send or "
+            "receive traffic while it lasts"
+        )
     hints = "".join(_similar_pods(peer, environment) for peer in fault.peers)
     advice = hints or "; only containers with --images send any to each other"
     return f"it met no packet between `{fault.pods}` and `{'` or `'.join(fault.peers)}`{advice}"
@@ -237,7 +244,8 @@ def _missing_volume(fault: Fault, known: KnownObjects) -> str:
     claims = ["/".join(name) for name in known.names("persistentvolumeclaims")]
     if any(fnmatchcase(claim, fault.claim) for claim in claims):
         return ""
-    return f"no PersistentVolumeClaim `{fault.claim}`{did_you_mean(fault.claim, claims)}"
+    advice = did_you_mean(fault.claim, claims) or "; check the name and the namespace in the fault"
+    return f"no PersistentVolumeClaim `{fault.claim}`{advice}"
 
 
 # -- steps, clients and images ---------------------------------------------------------------------
@@ -319,10 +327,13 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
     for load in environment.scenario.load:
         samples = (sample.load.get(load.name) for sample in environment.timeline.samples)
         if (log := environment.load.get(load.name)) and not any(s and s.done for s in samples):
-            problem = log.problem or "none has ended; give a longer chaos_s"
+            problem = "none has ended; give a longer chaos_s"
+            if log.problem:
+                problem = f"{log.problem}; correct the load, or the cause of this error"
             label = f"app={load.pods_of}"
             if load.pods_of and label not in (labels := environment.known.pod_labels):
-                problem = f"no pod had the label `{label}`{did_you_mean(label, labels)}"
+                advice = did_you_mean(label, labels) or "; correct pods_of of the load"
+                problem = f"no pod had the label `{label}`{advice}"
             text = f"no request of the load `{load.name}` was served: {problem}"
             yield f"load {load.name}", Notice("nothing-served", text, client=load.name)
     for name, histories in environment.histories.items():
@@ -374,6 +385,8 @@ def _unused_images(environment: RunEnvironment) -> Untested:
                 f"; {shown} {'was' if len(similar) == 1 else 'were'} simulated. To run it under "
                 f"another name, give --images {similar[0]}=PATH"
             )
+        else:
+            text += "; name it in a pod's manifest, or leave it out of --images"
         yield f"image {name}", Notice("image-unused", text, image=name)
 
 

@@ -44,6 +44,9 @@ _WITHOUT_MEMORY: Final = frozenset({
     Running, Served, Waiting,
 })  # fmt: skip
 
+#: The advice for a goal whose predicate was neither true nor false when the run ended.
+_GIVE_MORE_TIME: Final = "check that what the goal measures occurs, or give a longer chaos_s"
+
 
 @classes.define
 class _Standing:
@@ -280,12 +283,19 @@ class GoalChecker:
         if isinstance(goal, Always):
             if standing.held_once or standing.is_over:
                 return ""
-            return standing.missing or (
+            if standing.missing:
+                return f"{standing.missing}; {_GIVE_MORE_TIME}"
+            return (
                 "goals are checked at whole seconds, and its period contains none; make it longer"
             )
         if standing.met_at_s is None and not self._liveness:
-            return f"it was not met, which budget='beyond' allows: {standing.missing}"
-        return "" if standing.is_over else standing.missing
+            return (
+                f"it was not met, which budget='beyond' allows: {standing.missing}; to require "
+                "it, give the scenario another budget"
+            )
+        if standing.is_over or not standing.missing:
+            return ""
+        return f"{standing.missing}; {_GIVE_MORE_TIME}"
 
     def outcomes(self) -> tuple[GoalOutcome, ...]:
         """Return the outcome of each goal."""

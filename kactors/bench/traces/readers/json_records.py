@@ -95,7 +95,7 @@ def _of_philly_job(job: dict[str, Any], notes: Notes) -> Iterator[Row]:
         notes.assume(
             "one-attempt",
             "the attempts of a job count as one run, so expect fewer starts than in the recorded "
-            "cluster",
+            "cluster; this needs no action",
         )
     name = _text(job["jobid"])
     for number, gpus in enumerate(servers):

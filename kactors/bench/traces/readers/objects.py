@@ -65,7 +65,7 @@ def replayed_pod(pod: Object, notes: Notes, line: int = 0) -> Object:
             omission(
                 part,
                 f"the {part} of a pod are ignored, so it may be scheduled more easily than in "
-                "your cluster; allow for that in the results",
+                "your cluster; allow for that in the results, as real waits may be longer",
             ),
             line,
         )

@@ -59,7 +59,10 @@ _INVALID_WAIT: Final = omission(
     "invalid-wait",
     "a recorded wait is negative or not a time, and counts as unknown; check the column's values",
 )
-_DECIMALS: Final = "a separator before three digits counts as a decimal one, and not as thousands"
+_DECIMALS: Final = (
+    "a separator before three digits counts as a decimal one, and not as thousands; if it "
+    "separates thousands, remove it from the file"
+)
 _PLAIN_CELL: Final = re.compile(r"[\w:-]*", re.ASCII)
 
 
@@ -98,7 +101,7 @@ class Rows:
         if self._never_preempts:
             text = (
                 "the priorities of batch jobs order the queue, and do not preempt, so expect no "
-                "evictions"
+                "evictions; this needs no action"
             )
             notes.assume("no-preemption", text)
         self._decimal_comma = decimal_comma
@@ -145,7 +148,10 @@ class Rows:
             self._notes.assume("no-arrival", text)
         is_own = not self._layout.family
         if is_own and "workers" in self._units and not all(self._per.values()):
-            text = "amounts count for each worker, unless they are marked with :per-job"
+            text = (
+                "amounts count for each worker, unless they are marked with :per-job; if a "
+                "column has a job's total, give it as in --column cpu=COLUMN:per-job"
+            )
             self._notes.assume("per-worker", text)
         if self._day_numbers and self._has_dates is not None:
             if not is_own:
@@ -275,7 +281,10 @@ class Rows:
     def _rounded(self, amounts: Mapping[str, Decimal]) -> Amounts:
         for name, exact in amounts.items():
             if "/" in name and exact % 1:
-                text = f"an amount of {name} is rounded up to a whole number"
+                text = (
+                    f"an amount of {name} is rounded up to a whole number, as Kubernetes "
+                    "allocates no fractions of it; for finer amounts, use a smaller unit"
+                )
                 self._assume(f"rounded-{name}", text)
         return tuple((name, ceil(exact)) for name, exact in amounts.items())
 
@@ -295,7 +304,8 @@ class Rows:
         if part and part < 1 < gpus:
             self._assume(
                 "several-gpu-shares",
-                "shares of several GPUs count as whole ones, so expect a higher demand for GPUs",
+                "shares of several GPUs count as whole ones, so expect a higher demand for GPUs; "
+                "this needs no action",
             )
         per_pod = gpus / count if GPU in self._totals and gpus % 1 else gpus
         if 0 < per_pod <= 1 and (per_pod < 1 or (part or 1) < 1):

@@ -139,14 +139,14 @@ class SacctConverter(Converter):
             )
         if state.startswith(("REQUEUED", "RESIZING")):
             yield (
-                "requeued: a job that was requeued or resized counts once for each Submit that it "
-                "has, so expect more jobs than there are job IDs"
+                "requeued: a job that was requeued or resized counts once for each Submit that "
+                "it has, so expect more jobs than there are job IDs; this needs no action"
             )
         eligible = row.get("eligible", "")
         if eligible.lower() not in _NO_TIME and eligible > row.get("submit", ""):
             yield (
                 "eligible: a job arrives at Submit, although it had to wait until Eligible, so "
-                "expect it to start sooner than it did"
+                "expect it to start sooner than it did; this needs no action"
             )
         self._cluster = self._cluster or row.get("cluster", "")
         if row.get("cluster", "") not in {"", self._cluster}:
@@ -157,11 +157,19 @@ class SacctConverter(Converter):
             )
         for name in _tres(row.get("alloctres") or row.get("reqtres", "")):
             if not _KNOWN_TRES.fullmatch(name):
-                yield f"no-{name}: the resource {name} is ignored, so expect no job to wait for it"
+                yield _ignored_resource(name)
         for part in filter(None, (row.get("allocgres") or row.get("reqgres", "")).split(",")):
             if not _GPU_NAMES & {*part.split(":")[:2]} and part != "(null)":
                 name = part.removeprefix("gres:").partition(":")[0]
-                yield f"no-{name}: the resource {name} is ignored, so expect no job to wait for it"
+                yield _ignored_resource(name)
+
+
+def _ignored_resource(name: str) -> str:
+    """Return the note, with its topic, about a resource of Slurm that a replay does not have."""
+    return (
+        f"no-{name}: the resource {name} is ignored, so expect no job to wait for it; this needs "
+        "no action unless it is scarce in your cluster, whose waits are then longer"
+    )
 
 
 def _has_run(row: Row) -> bool:

@@ -129,7 +129,8 @@ class SimKubeTrace:
         if kind == "DaemonSet" or len(paths) > 1 or not field(template, "spec", "containers"):
             text = (
                 f"the pods of a {kind} cannot be derived, so it was ignored, and the nodes have "
-                "more room than in your cluster"
+                "more room than in your cluster; to allow for these pods, subtract their "
+                "requests from the size of the nodes"
             )
             self._skip(f"kind-{kind}", text)
             return
@@ -147,7 +148,7 @@ class SimKubeTrace:
         if workload.pod != pod and workload.arrivals:
             text = (
                 "a rollout replaces all pods of a workload at once, so expect a sharper peak "
-                "than in your cluster"
+                "than in your cluster; this needs no action"
             )
             self._notes.assume("instant-rollout", text)
             yield from self._scale(owner, workload, 0, now_ns)

@@ -99,7 +99,10 @@ class SwfConverter(Converter):
                 submitted, key=lambda part: (number_in(part, "submit_time"), part["status"])
             )
             seconds = sum(max(number_in(part, "run_time"), Decimal(0)) for part in parts)
-            note = "partial-executions: the partial executions of a job count as one run"
+            note = (
+                "partial-executions: the partial executions of a job count as one run; this "
+                "needs no action"
+            )
             self.notes.rows.left_out["partial-execution"] -= len(parts)
             yield {**first, "run_time": f"{seconds:f}", NOTES: note, ROWS: str(len(parts))}
 

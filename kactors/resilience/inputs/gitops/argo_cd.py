@@ -240,7 +240,10 @@ def _directory(space: Workspace, fields: Fields, folder: Path) -> Iterator[Manif
         return is_included(fields, file.relative_to(folder))
 
     if programs := sorted(filter(is_chosen, folder.glob("**/" * recurse + "*.jsonnet"))):
-        text = f"Jsonnet was not evaluated: {listed(programs)}; render it to YAML, and check that"
+        text = (
+            f"Jsonnet was not evaluated: {listed(programs)}; render it to YAML, and check that "
+            "YAML with `kactors run`"
+        )
         space.warnings.append(
             Notice("package-not-read", text, names=as_field(file.name for file in programs))
         )
@@ -274,7 +277,11 @@ def generated_applications(space: Workspace, application_set: Manifest) -> Itera
     for number, generator in enumerate(spec.maps("generators"), 1):
         if not (sets := list(_parameters(space, generator, {}))):
             part = f"generator {number}"
-            warn(part, f"{part} of {application_set} yields nothing here")
+            warn(
+                part,
+                f"{part} of {application_set} yields nothing here: correct its elements or paths "
+                "if it should yield applications",
+            )
         for parameters in sets:
             obj = _filled(template, parameters)
             name = field(obj, "metadata", "name")
@@ -287,8 +294,9 @@ def generated_applications(space: Workspace, application_set: Manifest) -> Itera
                 if "path" in parameters:
                     folder = f", or check the folder {parameters['path']}"
                 message = (
-                    f"the template of {application_set} needs Argo CD: save the output of "
-                    f"`argocd appset generate -o yaml` in the repository and check that{folder}"
+                    f"the template of {application_set} needs Argo CD: save the output of `argocd "
+                    "appset generate -o yaml` in the repository and check that file with "
+                    f"`kactors run`{folder}"
                 )
                 warn("template", message)
     space.warn_unread(spec, _HARMLESS_IN_SETS)

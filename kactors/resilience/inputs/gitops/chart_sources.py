@@ -84,8 +84,10 @@ def _stored_chart(space: Workspace, name: str, version: str) -> Path | None:
 
     best = max(charts, key=fit, default="")
     if best and not fit(best)[0]:
-        text = f"version {best} of the chart {name} from --charts was used in place of " + (
-            version or "the latest"
+        text = (
+            f"version {best} of the chart {name} from --charts was used in place of "
+            f"{version or 'the latest'}; if they differ, put that version into the folder of "
+            "--charts"
         )
         space.warnings.append(Notice("source-replaced", text, source=name))
     return charts.get(best)

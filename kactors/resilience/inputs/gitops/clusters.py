@@ -260,7 +260,10 @@ def as_deployed(flux: Flux, path: Path, files: Collection[Path]) -> list[Manifes
     owners = owners or [(c, p) for c, p in parts if paths <= p.paths]
     if not owners:
         if gaps := [gap for cluster in clusters for gap in cluster.gaps]:
-            text = f"no cluster was found to deploy {path}, so the check is incomplete: {gaps[0]}"
+            text = (
+                f"no cluster was found to deploy {path}, so the check is incomplete: {gaps[0]}; "
+                "correct that error, and run the check again"
+            )
             space.warnings.append(Notice("overlay-not-applied", text, object=path))
         elif clusters:
             entries = listed(cluster.entry for cluster in clusters)

@@ -146,7 +146,7 @@ def _validated(space: Workspace, manifest: Manifest, definition: Manifest | None
         text = f"{title} has fields that {crd} lacks: {unknown}"
         if not _drops_unknown_fields(space, manifest):
             raise InvalidScenario(f"{text}. Correct or remove them, there or in a patch")
-        text += ". Argo CD's sync drops them"
+        text += ". Argo CD's sync drops them: correct their spelling, or remove them"
         space.warnings.append(Notice("fields-dropped", text, names=as_field(conformed.unknown)))
     complete = structure.completed(conformed.obj)
     guessed = [
@@ -159,7 +159,10 @@ def _validated(space: Workspace, manifest: Manifest, definition: Manifest | None
     if faults := [str(error) for error in errors if error.field not in {*missing, *guessed}]:
         raise InvalidScenario(Redactor(given).mask(f"{crd} refuses {title}: {'; '.join(faults)}"))
     if missing:
-        text = f"{crd} refuses {title} unless a patch or a policy adds {listed(missing, 20)}"
+        text = (
+            f"{crd} refuses {title} unless a patch or a policy adds {listed(missing, 20)}; add "
+            "what is missing if nothing in your cluster does"
+        )
         space.warnings.append(
             Notice("crd-not-satisfied", text, object=manifest, names=as_field(missing))
         )

@@ -332,7 +332,8 @@ class _Selection:
                 raise
             reason = " ".join(str(problem).split())
             text = (
-                f"{subject} did not render, and was left out, so the check is incomplete: {reason}"
+                f"{subject} did not render, and was left out, so the check is incomplete: "
+                f"{reason}; correct that error to have it checked"
             )
             self.space.warnings.append(Notice("application-not-rendered", text, names=subject))
 
