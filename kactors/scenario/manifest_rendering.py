@@ -239,14 +239,23 @@ def output_of(
     try:
         result = (run or partial(_run, folder=folder))(command, timeout=_TIMEOUT_S)
     except subprocess.TimeoutExpired:  # its text has the arguments, which may be passwords
-        raise RenderingLost(f"`{name}` did not render {path} within {_TIMEOUT_S} s") from None
+        raise RenderingLost(
+            f"`{name}` did not render {path} within {_TIMEOUT_S} s; run the command again when "
+            "the machine is less busy"
+        ) from None
     except OSError as problem:
-        error = RenderingLost if problem.errno in {errno.EAGAIN, errno.ENOMEM} else InvalidScenario
-        raise error(f"`{name}` did not render {path}: {problem}") from None
+        failure = f"`{name}` did not render {path}: {problem}"
+        if problem.errno in {errno.EAGAIN, errno.ENOMEM}:
+            advice = "run the command again when the machine is less busy"
+            raise RenderingLost(f"{failure}; {advice}") from None
+        raise InvalidScenario(failure) from None
     if result.returncode < 0:
         from kactors.forks.forked_process import death_of  # it loads multiprocessing
 
-        raise RenderingLost(f"`{name}` did not render {path}: it {death_of(result.returncode)}")
+        raise RenderingLost(
+            f"`{name}` did not render {path}: it {death_of(result.returncode)}; run the command "
+            "again"
+        )
     if result.returncode:
         text = _QUOTED_INPUT.sub(REDACTED, result.stderr.decode(errors="replace"))
         lines = [line for line in text.strip().splitlines() if not _NOISE.search(line)]

@@ -24,7 +24,12 @@ def run(listed=1, started=1, *, took_effect=False):
         ([run(0, 0), run(0, 0)], 2, (), ""),
         ([run()], 1, ("cut",), ""),
         ([run(started=0)], 1, (), ""),
-        ([run(started=0)], 1, ("cut",), "none of the selected faults has started (select others)"),
+        (
+            [run(started=0)],
+            1,
+            ("cut",),
+            "none of the selected faults has started (select others with --kactors-fault)",
+        ),
     ],
 )
 def test_a_test_with_faults_needs_one_with_an_effect(runs, wanted, faults, reason):

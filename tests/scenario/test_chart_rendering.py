@@ -287,7 +287,7 @@ def test_helm_reaches_neither_the_cluster_nor_the_proxy_of_the_user(tmp_path, mo
 def test_a_helm_that_hangs_is_ended_without_showing_its_arguments(tmp_path, monkeypatch):
     fake_helm(tmp_path / "bin", monkeypatch, "[ $1 = version ] || exec /bin/sleep 1000")
     monkeypatch.setattr("kactors.scenario.manifest_rendering._TIMEOUT_S", 0.1)
-    with pytest.raises(RenderingLost, match=r"chart within 0.1 s$"):
+    with pytest.raises(RenderingLost, match=r"chart within 0.1 s; run the command again .* busy$"):
         manifests(chart_of(tmp_path / "chart"), set="password=hunter2")
 
 

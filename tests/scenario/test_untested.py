@@ -238,7 +238,8 @@ def test_a_warning_names_the_part_and_the_reason(misspelt, warning):
 def test_a_run_that_tested_something_holds_with_its_warnings(misspelt):
     assert misspelt.verdict == "held"
     assert len(misspelt.warnings) == 15
-    assert any(text.endswith("matched `default/app!=web`") for text in misspelt.warnings)
+    end = "matched `default/app!=web`; check the fault's pods, and that they run when it starts"
+    assert any(text.endswith(end) for text in misspelt.warnings)
     assert attrs.evolve(misspelt, strict=True).verdict == "inconclusive"
 
 

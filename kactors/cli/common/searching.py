@@ -194,7 +194,7 @@ class Search:
         elif isinstance(problem, KeyboardInterrupt):
             runner.interrupted = True
         else:  # a process that prepares the runs has died
-            runner.skipped.append(Notice("runs-lost", f"{problem}; run the command again"))
+            runner.skipped.append(Notice("runs-lost", str(problem)))
         judgement = runner.judge(campaign)
         if not self._has_written:  # a complete result is not replaced by this brief one
             lines = (judgement.headline, *judgement.warning_lines(), *judgement.findings)

@@ -180,7 +180,7 @@ class SeedSearch:
         limits = (*coverage.limits, *runner.unfinished(len(runs)), *runner.missing())
         coverage = attrs.evolve(coverage, limits=limits)
         if self.faults:
-            lack = "none of the selected faults has started (select others)"
+            lack = "none of the selected faults has started (select others with --kactors-fault)"
             coverage = coverage.requiring(
                 Evidence("fault-started", lack, coverage.faults_started > 0)
             )

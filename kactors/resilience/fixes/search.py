@@ -158,8 +158,7 @@ class FixSearch:
         try:
             self._search()
         except RenderingLost as problem:
-            text = f"{problem}; run the check again to have the fixes verified"
-            self.final, self.lost = None, [Notice("runs-lost", text)]
+            self.final, self.lost = None, [Notice("runs-lost", str(problem))]
 
     def _search(self) -> None:
         while True:

@@ -123,7 +123,10 @@ def _private_folder(chart: Path) -> Iterator[Path]:
         with TemporaryDirectory() as folder:
             yield Path(folder)
     except OSError as problem:
-        raise RenderingLost(f"{problem.filename or chart}: {problem.strerror}") from problem
+        raise RenderingLost(
+            f"{problem.filename or chart}: {problem.strerror}; correct that, and run the command "
+            "again"
+        ) from problem
 
 
 def _run(
