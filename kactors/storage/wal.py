@@ -397,7 +397,7 @@ class Wal:
     def _check_unbroken(self) -> None:
         if self._failure is not None:
             raise WalBrokenError(
-                f"the log in {self._directory!r} has failed before: restart and open it again"
+                f"the log in {self._directory!r} has failed before: close it and open it again"
             ) from self._failure
 
     async def _run_exclusively(
@@ -432,7 +432,7 @@ class Wal:
         self._failure = error
         return WalBrokenError(
             f"the log in {self._directory!r} has failed ({error}): what was not durable "
-            "may be lost; restart and open it again"
+            "may be lost; close it and open it again"
         )
 
     async def _write(self) -> None:
