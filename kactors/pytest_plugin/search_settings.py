@@ -60,7 +60,8 @@ def given_search_options(config: pytest.Config) -> list[str]:
 
     Those that are only in ``addopts`` are left out: they are the defaults of a project.
     """
-    typed = {word.partition("=")[0] for word in config.invocation_params.args}
+    # `pytest.main` also takes paths as arguments.
+    typed = {str(word).partition("=")[0] for word in config.invocation_params.args}
     defaults = {word.partition("=")[0] for word in config.getini("addopts")} - typed
     names = [f"--kactors-{option.name}" for option in OFFERED]
     given = []

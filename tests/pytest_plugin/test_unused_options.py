@@ -4,6 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from kactors.pytest_plugin.search_settings import given_search_options
 from kactors.pytest_plugin.unused_options import UnusedOptions
 
 pytest_plugins = "pytester"
@@ -42,6 +43,13 @@ def test_the_given_options_are_named_but_not_the_defaults_of_a_project(pytester,
     summary = summary_of(UnusedOptions(pytester.parseconfig(*arguments.split())))
 
     assert summary.removeprefix("kactors: ").partition(" had no effect")[0] == named
+
+
+def test_a_path_among_the_arguments_of_pytest_main_is_accepted(tmp_path):
+    config = Mock(**{"getini.return_value": [], "getoption.return_value": None})
+    config.invocation_params.args = (tmp_path, "-q")
+
+    assert given_search_options(config) == []
 
 
 def test_a_search_in_a_worker_counts_for_the_summary():
