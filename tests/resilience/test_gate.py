@@ -297,7 +297,7 @@ def test_a_warning_is_accepted_with_either_name_of_the_drain_of_all_nodes(judge,
 def test_the_gate_does_not_pass_without_an_application_that_did_not_render(judge):
     ignored = [Notice("application-not-rendered", "HelmRelease db did not render")]
     assert judge(ignored=ignored).judgement.reason == (
-        "a part of the application was left out: check that part on its own, and then give "
+        "a part of the application was left out: check that part separately, and then give "
         "--accept the id of each warning application-not-rendered"
     )
     assert (

@@ -94,7 +94,7 @@ def test_each_unread_application_has_to_be_accepted(code):
     unread = [Notice(code, f"{name} is left out", names=name) for name in ("blog", "shop")]
     partly = check(ignored=unread, accept=[unread[0].id])
     assert partly.judgement.reason == (
-        "a part of the application was left out: check that part on its own, and then give "
+        "a part of the application was left out: check that part separately, and then give "
         f"--accept the id of each warning {code}"
     )
     assert partly.why_incomplete == partly.judgement.reason
@@ -121,8 +121,8 @@ def test_an_app_of_apps_does_not_pass_with_only_its_own_workload(options):
 def test_an_argo_rollout_without_its_template_counts_neither_as_checked_nor_as_empty():
     objects = [*Web().objects, ROLLOUT]
     assert check(objects).judgement.reason == (
-        "the pods of Rollout canary were not tested, because an operator creates them: test them "
-        "in a real cluster, and then give --accept operator-not-run"
+        "the pods of Rollout canary were not tested, because an operator creates them: try them "
+        "in a real test cluster, and then give --accept operator-not-run"
     )
     for accepted in ("operator-not-run:Rollout-canary", "operator-not-run"):
         assert check(objects, accept=[accepted]).judgement.verdict == "held"

@@ -137,16 +137,16 @@ class Result:
             f"{listed(trial.down)} did not come up ({causes}): correct the manifests, or supply "
             "what the pods wait for"
         )
-        # The texts of evidence that can be waived do not quote the warnings. Otherwise an
-        # --accept-warning for one of several causes would waive all of them.
+        # The texts of evidence that can be waived do not quote the warnings, or their advice.
+        # Otherwise an --accept-warning for one warning would waive all causes of the evidence.
         unread_codes = [code for code in UNREAD if code in codes]
         unread = (
-            "a part of the application was left out: check that part on its own, and then give "
+            "a part of the application was left out: check that part separately, and then give "
             f"--accept the id of each warning {listed(unread_codes)}"
         )
         without_operator = (
             f"the pods of {listed(custom)} were not tested, because an operator creates them: "
-            "test them in a real cluster, and then give --accept operator-not-run"
+            "try them in a real test cluster, and then give --accept operator-not-run"
         )
         doubt = (
             f"{trial.installation.lifecycle.deployer} has failed, perhaps only in the simulation: "
