@@ -102,8 +102,8 @@ class Failure:
     def __str__(self) -> str:
         operations = counted(len(self.linearization), "operation")
         return (
-            f"no order of the operations explains this answer: {self.blocked}; the longest order "
-            f"that fits the other answers has {operations}, and leads to this state: {self.state}"
+            f"no order of the operations explains this answer: {self.blocked}; after the longest "
+            f"order that fits the other answers, which has {operations}, the state is: {self.state}"
         )
 
 

@@ -90,7 +90,7 @@ def test_reads_of_one_instant_may_not_disagree() -> None:
 def test_an_order_of_one_operation_is_named_in_the_singular() -> None:
     outcome = check([op(Put("x", 1), 0, 1), op(Get("x"), 2, 3, None, client="b")])
 
-    ending = "fits the other answers has 1 operation, and leads to this state: 'x' is 1"
+    ending = "fits the other answers, which has 1 operation, the state is: 'x' is 1"
     assert ending in str(outcome.failure)
 
 

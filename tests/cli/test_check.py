@@ -52,7 +52,7 @@ def test_a_history_that_is_not_linearizable_exits_1(tmp_path: Path) -> None:
 
     assert result.exit_code == 1
     assert result.output.startswith("not linearizable: 3 operations\n")
-    assert "explains this answer: b: get 'x' -> absent (2..3 ns); the longest" in result.output
+    assert "explains this answer: b: get 'x' -> absent (2..3 ns); after" in result.output
     assert "--report" in result.output
 
 
