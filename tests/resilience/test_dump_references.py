@@ -183,6 +183,22 @@ def test_a_claim_without_a_provisioner_gets_the_volumes_of_the_dump(name, dumped
     assert [one["spec"].get("claimRef") for one in volumes] == holders
 
 
+@pytest.mark.parametrize(
+    ("dumped", "is_missing"),
+    [
+        (volume(), False),
+        (volume(claimRef=OWN), False),
+        (volume(claimRef=OWN | {"namespace": "production"}), False),
+        (volume(claimRef=OWN | {"name": "other"}), True),
+        (volume(claimRef=OWN) | {"status": {"phase": "Released"}}, True),
+    ],
+)
+def test_a_named_volume_has_to_be_free_or_that_of_the_claim(dumped, is_missing):
+    name = dumped["metadata"]["name"]
+    expected = [f"PersistentVolume/{name}"] if is_missing else []
+    assert missing(with_claim(volumeName=name), dumped) == expected
+
+
 def test_the_node_of_a_local_volume_is_simulated_in_a_large_cluster():
     rule = {"key": HOSTNAME, "operator": "In", "values": ["ip-40"]}
     affinity = {"required": {"nodeSelectorTerms": [{"matchExpressions": [rule]}]}}

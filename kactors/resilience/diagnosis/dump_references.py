@@ -64,6 +64,18 @@ class _Inventory:
         if volume := claim["spec"].get("volumeName"):
             if self._lacks(("PersistentVolume", "", volume)):
                 yield _missing(subject, label, "PersistentVolume", volume, effect)
+            elif obstacle := self._obstacle_to_binding(volume, claim):
+                yield Diagnosis(
+                    Severity.BROKEN,
+                    Cause.MISSING_OBJECT,
+                    f"{label or title_of(subject)} needs PersistentVolume {volume}, which "
+                    f"{obstacle} in the dump",
+                    subject,
+                    workload=label,
+                    effect=effect,
+                    remedy="name a free volume, or remove the claimRef of this one",
+                    detail=f"PersistentVolume/{volume}",
+                )
             return
         classes = self._all("StorageClass")
         if not self._dump.of("StorageClass") or self._has_volume(claim):
@@ -87,6 +99,21 @@ class _Inventory:
                 remedy=remedy,
                 detail="StorageClass",
             )
+
+    def _obstacle_to_binding(self, name: str, claim: Object) -> str:
+        """Return why a PVC cannot have the dump's volume of this name; empty if it can."""
+        if name in map(name_of, self._own("PersistentVolume")):
+            return ""
+        volume = next(
+            (obj for obj in self._dump.of("PersistentVolume") if name_of(obj) == name), {}
+        )
+        if (phase := field(volume, "status", "phase")) in {"Released", "Failed"}:
+            return f"has the phase {phase}"
+        # Namespaces are not compared, because a chart may be checked in another one than its own.
+        holder = field(volume, "spec", "claimRef", "name")
+        if holder and holder != name_of(claim):
+            return f"belongs to the PVC {holder}"
+        return ""
 
     def _has_volume(self, claim: Object) -> bool:
         """Return whether a PVC is bound already, or may bind to an existing PersistentVolume."""

@@ -30,7 +30,7 @@ from kactors.scenario.why.records import Records
 from kactors.scenario.why.workloads import explain_shortages, workload_named, workloads_of
 
 
-def not_negative(predicate: object, field: Any, value: object) -> None:
+def not_negative(predicate: object, field: Any, value: Any) -> None:
     """Validate a minimum of a predicate, which anything would reach if it were negative."""
     if isinstance(value, int | float) and value < 0:
         raise InvalidScenario(
