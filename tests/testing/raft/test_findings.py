@@ -155,7 +155,9 @@ def test_each_failure_of_the_calibration_has_to_be_accepted():
     ids = [TWO_VOTES.finding.id]
 
     require(adapter_check.hunt_evidence(raft, acceptance_of(ids, ["KeyError"]), 1))
-    with pytest.raises(Inconclusive, match="calibration: Member 1 raised KeyError"):
+    with pytest.raises(
+        Inconclusive, match=r"calibration, .* The failure: Member 1 raised KeyError"
+    ):
         require(adapter_check.hunt_evidence(raft, acceptance_of(ids, []), 1))
 
 
