@@ -64,7 +64,8 @@ def regression(name: str, figure: str, change: object) -> Notice:
 
 def remedies(findings: Iterable[Notice]) -> list[str]:
     """Return the advice for the findings whose own texts do not say what to do."""
-    codes = {finding.code for finding in findings}
+    # Neither a new baseline nor a tolerance helps a workload that has no throughput.
+    codes = {one.code for one in findings if one.fields.get("figure") != "no-throughput"}
     return [remedy for code, remedy in _REMEDIES.items() if code in codes]
 
 

@@ -31,9 +31,30 @@ Verdict = Literal["held", "violated", "inconclusive"]
 #: The exit status of a command for each verdict. Status 2 is for usage errors and broken files.
 EXIT_STATUS: Final[Mapping[Verdict, int]] = {"held": 0, "violated": 1, "inconclusive": 3}
 
-_NO_RUN_FINISHED: Final = "no run finished: fix any errors, or allow more time"
-_NO_FAULT_STARTED: Final = "none of the faults started: check their starts and targets"
-_NO_GOAL_JUDGED: Final = "none of the goals was judged: check the names in them"
+_MORE_TIME: Final = "raise --max-time (in pytest, --kactors-max-time)"
+_NO_RUN_FINISHED: Final = (
+    "no run finished before the command ended: correct the error if one is printed above; "
+    f"otherwise run this test on its own, and {_MORE_TIME}"
+)
+_NO_RUN_IN_TIME: Final = f"no run finished within the time limit: {_MORE_TIME}"
+_ALL_RUNS_LOST: Final = (
+    "no run finished, because a process has died or failed (the warning runs-lost says how): run "
+    "the command again; if the process was killed by SIGKILL, free some memory first"
+)
+_NO_FAULT_STARTED: Final = (
+    "none of the faults started: check their starts and targets. A planned fault needs a `start` "
+    "before the end of the run, and a host or a pod that exists at that time; random faults need "
+    "a longer run"
+)
+_NO_GOAL_JUDGED: Final = (
+    "none of the goals was judged: check the names in them. Each must name objects that the "
+    "scenario creates, and its `after` must be before the end of the run"
+)
+_STRICT: Final = (
+    "there are warnings, and strict mode allows none: follow the advice of each, or give its id "
+    "to --accept (in pytest, --kactors-accept)"
+)
+_AIM_FAULTS: Final = "Aim them at hosts or pods that are busy at that time, or lengthen them"
 
 
 def _distinct(warnings: Iterable[str]) -> tuple[Notice, ...]:
@@ -68,9 +89,9 @@ class Evidence:
         return Notice("missing-evidence", self.lack, evidence=self.code)
 
 
-def fault_took_effect(*, observed: bool) -> Evidence:
+def fault_took_effect(*, observed: bool, advice: str = _AIM_FAULTS) -> Evidence:
     """Return the evidence that a fault had an effect; waivable, as some cannot be observed."""
-    lack = "none of the faults had an effect: check their targets"
+    lack = f"none of the faults had an effect: check their targets. {advice}"
     return Evidence("fault-took-effect", lack, observed, can_be_waived=True)
 
 
@@ -289,10 +310,16 @@ def judge(
 
     all_warnings = list(_distinct(warnings))
     lacks: list[str] = []  # for each scenario with missing evidence, the text that says so
+    why_no_run = _why_no_run(all_warnings)
     for name, tested in scenarios.items():
         is_cut_short = tested.ended_early and (interrupted or bool(new_findings))
         own_warnings, lack = _review(
-            tested, name, acceptance, is_alone=len(scenarios) == 1, is_cut_short=is_cut_short
+            tested,
+            name,
+            acceptance,
+            why_no_run,
+            is_alone=len(scenarios) == 1,
+            is_cut_short=is_cut_short,
         )
         all_warnings += own_warnings
         if lack is not None:
@@ -307,13 +334,13 @@ def judge(
     if new_findings:
         verdict, reason = "violated", ""
     elif interrupted:
-        reason = "the time limit ended it" if out_of_time else "it was interrupted"
+        reason = f"the time limit ended it: {_MORE_TIME}" if out_of_time else "it was interrupted"
     elif lacks:
         reason = "; ".join(lacks)
     elif lost:
         reason = "a run is missing" if lost == 1 else f"{lost} runs are missing"
     elif strict and shown:
-        reason = "there are warnings, and strict mode allows none"
+        reason = _STRICT
     else:
         verdict, reason = "held", ""
     return Judgement(
@@ -336,14 +363,31 @@ def _by_scenario(coverage: Coverage | Mapping[str, Coverage]) -> dict[str, Cover
     return dict(sorted(coverage.items()))
 
 
+def _why_no_run(warnings: Iterable[Notice]) -> str:
+    """Return the text for a test without a finished run, with the cause that the warnings show."""
+    codes = {warning.code for warning in warnings}
+    if "runs-lost" in codes:
+        return _ALL_RUNS_LOST
+    if "cut-off" in codes or "runs-left" in codes:
+        return _NO_RUN_IN_TIME
+    return _NO_RUN_FINISHED
+
+
 def _review(
-    coverage: Coverage, name: str, acceptance: Acceptance, *, is_alone: bool, is_cut_short: bool
+    coverage: Coverage,
+    name: str,
+    acceptance: Acceptance,
+    why_no_run: str,
+    *,
+    is_alone: bool,
+    is_cut_short: bool,
 ) -> tuple[list[Notice], str | None]:
     """Return the warnings of one scenario, and the text about its first missing evidence, if any.
 
     Evidence that the user has waived does not count as missing.
 
     Args:
+        why_no_run: the text for the case that none of its runs has finished.
         is_alone: whether it is the only scenario. If there are several, a user can waive any
             evidence of one, so that it does not make the whole command inconclusive.
         is_cut_short: whether a finding or an interruption ended its runs. Missing evidence is then
@@ -355,14 +399,17 @@ def _review(
     for evidence in coverage.required:
         if evidence.observed:
             continue
-        warning = evidence.warning.within(scenario=name) if name else evidence.warning
+        text = why_no_run if evidence.code == "run-finished" else evidence.lack
+        warning = evidence.warning.reworded(text)
+        if name:
+            warning = warning.within(scenario=name)
         if evidence.can_be_waived or not is_alone:
             is_waived = acceptance.accepts(warning, "warning")
             if is_waived or not is_cut_short:
                 warnings.append(warning)
             if is_waived:
                 continue
-        lack = prefix + evidence.lack
+        lack = prefix + text
         break  # Later evidence is usually missing for the same reason.
     warnings += coverage.warnings
     return [warning.reworded(prefix + warning) for warning in warnings], lack

@@ -305,14 +305,8 @@ class _Campaign:
             had_effect = coverage.faults_started + changes > 0
             was_judged = changes > 0 or any(tried.is_judged for tried in ledger.tried)
             evidence += (
-                fault_took_effect(observed=had_effect),
-                Evidence(
-                    "run-judged",
-                    "none of the runs with faults was judged: if the operator waits for a "
-                    "simulated database, give its image with --images; if the processes of runs "
-                    "have died, run the command again",
-                    was_judged,
-                ),
+                fault_took_effect(observed=had_effect, advice="Select other kinds with --fault"),
+                Evidence("run-judged", self._why_not_judged(), was_judged),
             )
         # The runs' own conditions are not needed if a change has shown that the operator works.
         if not changes:
@@ -322,6 +316,19 @@ class _Campaign:
         limits = (*faults.limits, *faults.runs.limits, *coverage.limits)
         coverage = attrs.evolve(coverage, runs=runs, untested=untested, limits=limits, evidence=())
         return coverage.requiring(*evidence)
+
+    def _why_not_judged(self) -> str:
+        """Return the text for the case that no run with faults was judged, with its cause."""
+        ledger, name = self.faults.ledger, self.faults.stages.name
+        lack = "none of the runs with faults was judged"
+        if any(warning.code == "run-not-judged" for warning in ledger.warnings):
+            return (
+                f"{lack}, because {name} seems to wait for a database whose containers are only "
+                "simulated: give the database's image with --images"
+            )
+        if ledger.lost:
+            return f"{lack}, because their processes have died. The first one: {ledger.lost[0]}"
+        return f"{lack}, because a limit has ended the command first: raise --max-time or --runs"
 
     def _why_idle(self) -> str:
         """Return why the component did nothing that could be tested; empty if it did."""

@@ -10,6 +10,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.cluster.topology import FAST
+from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Death
 from kactors.operators.campaign import perturb
@@ -136,7 +137,7 @@ def run_campaign(
         Notice(
             "no-such-workload",
             f"--workload {quote(text)} matches no workload: correct it, or leave it out to test "
-            "all",
+            f"all. The workloads are {listed(names, most=8)}",
             value=text,
         )
         for text in wanted

@@ -194,7 +194,7 @@ class Check:
         refused = tuple(refusal.subject for refusal in problem.refusals)
         warning = (
             "the chart does not install, so no event was run, and nothing is accepted: correct "
-            "the objects that the API server refuses"
+            f"the objects that the API server refuses. The first one: {problem}"
         )
         intake = Intake(
             Release((), left_out=refused),

@@ -209,7 +209,10 @@ class Campaign:
         untested = {key: text for key, text in coverage.untested.items() if key not in self.roles}
         for role, started in sorted(self.roles.items()):
             if not started:
-                text = f"no fault of {role!r} ever started: make more runs, or longer ones"
+                text = (
+                    f"no fault of {role!r} ever started: make more runs, or longer ones (--runs, "
+                    "or a scenario's chaos_s)"
+                )
                 untested[role] = Notice("fault-never-started", text, fault=role)
         return attrs.evolve(coverage, untested=untested)
 

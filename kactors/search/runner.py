@@ -400,7 +400,8 @@ class Runner(Limits):
         if runs := listed((group.run_name(number) for group, number in self.lost), 3):
             text = (
                 f"these runs are missing, because their process died: {runs}. "
-                "Repeat one of them alone to see why, or use fewer workers if memory is short"
+                "Repeat one of them alone to see why, or use fewer workers if memory is short "
+                "(--jobs)"
             )
             warnings.append(Notice("runs-lost", text))
         return warnings

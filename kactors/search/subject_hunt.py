@@ -351,7 +351,7 @@ def untested_faults(campaign: Campaign, kinds: Sequence[str] | None = None) -> l
         return []
     text = "this kind of fault never had an effect, so it was not tested"
     return [
-        Notice("fault-without-effect", f"{text}: {kind}. Make more runs", fault=kind)
+        Notice("fault-without-effect", f"{text}: {kind}. Make more runs (--runs)", fault=kind)
         for kind in kinds
     ]
 

@@ -232,6 +232,10 @@ def test_a_pipe_gets_only_the_last_result():
 
 
 def test_only_an_inconclusive_replay_prints_its_verdict():
-    reason = "no pod was scheduled: check that there are pods, and that they fit on the nodes"
+    reason = (
+        "no pod was scheduled: check that there are pods, and that they fit on the "
+        "nodes. Compare their requests, selectors and tolerations with the nodes of the "
+        "workload or the trace"
+    )
     assert f"INCONCLUSIVE: {reason}" in run(*TRACE, "--node-size=cpu=1").stderr
     assert "held" not in run(*TRACE).stderr.lower()

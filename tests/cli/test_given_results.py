@@ -106,7 +106,10 @@ def test_a_comparison_that_is_cut_off_has_no_run(given):
     result = kactors(COMPARE)
 
     assert (result.exit_code, result.stdout) == (1, "")
-    assert "INCONCLUSIVE: no run finished: fix any errors, or allow more time" in result.stderr
+    assert (
+        "INCONCLUSIVE: no run finished within the time limit: raise --max-time (in "
+        "pytest, --kactors-max-time)"
+    ) in result.stderr
 
 
 def test_a_comparison_ends_at_its_next_second_when_the_time_is_over(given, monkeypatch):
@@ -118,7 +121,9 @@ def test_a_comparison_ends_at_its_next_second_when_the_time_is_over(given, monke
 
     result = kactors(f"{COMPARE} --json=-")
 
-    assert json.loads(result.stdout)["inconclusive"] == "the time limit ended it"
+    assert json.loads(result.stdout)["inconclusive"] == (
+        "the time limit ended it: raise --max-time (in pytest, --kactors-max-time)"
+    )
     assert (result.exit_code, "Interrupted" in result.stderr) == (1, False)
 
 

@@ -79,7 +79,11 @@ def test_a_fault_after_the_end_of_the_run_is_inconclusive(command):
 
     result = json.loads(done.stdout)
     assert (done.exit_code, result["verdict"]) == (3, "inconclusive")
-    assert result["inconclusive"] == "none of the faults started: check their starts and targets"
+    assert result["inconclusive"] == (
+        "none of the faults started: check their starts and targets. A planned fault "
+        "needs a `start` before the end of the run, and a host or a pod that exists at "
+        "that time; random faults need a longer run"
+    )
     assert "it begins at 90 s, but the faults end at 8 s" in result["warnings"][0]
 
 
@@ -106,7 +110,9 @@ def test_a_hunt_that_loses_every_worker_is_inconclusive(monkeypatch):
 
     assert done.exit_code == 3
     assert done.stdout.startswith(
-        "INCONCLUSIVE: no run finished: fix any errors, or allow more time\n"
+        "INCONCLUSIVE: no run finished, because a process has died or failed (the "
+        "warning runs-lost says how): run the command again; if the process was killed "
+        "by SIGKILL, free some memory first\n"
     )
 
 
@@ -165,9 +171,12 @@ def test_maelstrom_without_a_started_fault_is_inconclusive():
 
     done = call("maelstrom", "-w", "unique-ids", "--bin", PAGE / "ids.py", *options, "-j", "1")
 
-    assert (done.exit_code, done.stdout.splitlines()[0]) == (
-        3, "INCONCLUSIVE: none of the faults started: check their starts and targets",
-    )  # fmt: skip
+    assert done.exit_code == 3
+    assert done.stdout.splitlines()[0] == (
+        "INCONCLUSIVE: none of the faults started: check their starts and targets. A planned fault "
+        "needs a `start` before the end of the run, and a host or a pod that exists at that time; "
+        "random faults need a longer run"
+    )
 
 
 @pytest.fixture

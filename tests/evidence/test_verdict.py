@@ -32,25 +32,59 @@ COVERAGES = st.builds(
 @pytest.mark.parametrize(
     ("coverage", "options", "reason"),
     [
-        ({}, {}, "no run finished: fix any errors, or allow more time"),
+        (
+            {},
+            {},
+            (
+                "no run finished before the command ended: correct the error if one is printed "
+                "above; otherwise run this test on its own, and raise --max-time (in pytest, "
+                "--kactors-max-time)"
+            ),
+        ),
         (
             Coverage(faults_listed=2),
             {},
-            "none of the faults started: check their starts and targets",
+            (
+                "none of the faults started: check their starts and targets. A planned fault "
+                "needs a `start` before the end of the run, and a host or a pod that exists at "
+                "that time; random faults need a longer run"
+            ),
         ),
         (
             NO_FAULT.combined(NO_FAULT),
             {},
-            "none of the faults started: check their starts and targets",
+            (
+                "none of the faults started: check their starts and targets. A planned fault "
+                "needs a `start` before the end of the run, and a host or a pod that exists at "
+                "that time; random faults need a longer run"
+            ),
         ),
-        (Coverage(goals_listed=1), {}, "none of the goals was judged: check the names in them"),
+        (
+            Coverage(goals_listed=1),
+            {},
+            (
+                "none of the goals was judged: check the names in them. Each must name objects "
+                "that the scenario creates, and its `after` must be before the end of the run"
+            ),
+        ),
         pytest.param(
             Coverage(idle="it hung"), {}, "it hung", marks=pytest.mark.reports("program-worked")
         ),
         (Coverage(), {"interrupted": True}, "it was interrupted"),
-        (Coverage(), {"interrupted": True, "out_of_time": True}, "the time limit ended it"),
+        (
+            Coverage(),
+            {"interrupted": True, "out_of_time": True},
+            "the time limit ended it: raise --max-time (in pytest, --kactors-max-time)",
+        ),
         (Coverage(), {"lost": 2}, "2 runs are missing"),
-        (NO_FAULT, {"strict": True}, "there are warnings, and strict mode allows none"),
+        (
+            NO_FAULT,
+            {"strict": True},
+            (
+                "there are warnings, and strict mode allows none: follow the advice of each, or "
+                "give its id to --accept (in pytest, --kactors-accept)"
+            ),
+        ),
     ],
 )
 def test_what_proves_nothing_is_inconclusive(coverage, options, reason):
@@ -85,8 +119,11 @@ def test_each_of_several_scenarios_must_earn_its_pass():
 
     assert ids[0] == "missing-evidence:b:fault-started"
     assert judge(parts, acceptance=Acceptance.of(ids[:1])).headline == (
-        "INCONCLUSIVE: c: no run finished: fix any errors, or allow more time; "
-        "d: none of the goals was judged: check the names in them"
+        "INCONCLUSIVE: c: no run finished before the command ended: correct the error "
+        "if one is printed above; otherwise run this test on its own, and raise "
+        "--max-time (in pytest, --kactors-max-time); d: none of the goals was judged: "
+        "check the names in them. Each must name objects that the scenario creates, and "
+        "its `after` must be before the end of the run"
     )
     assert judge(parts, acceptance=Acceptance.of(ids), strict=True).verdict == "held"
 

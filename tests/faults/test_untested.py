@@ -246,16 +246,21 @@ def test_a_hunt_in_a_subject_reports_the_faults_that_never_started():
     struck = Crash("@leader", start=NOW)
 
     assert hunted(struck) == Judgement("held")
-    assert (
-        hunted(struck, injects=False).reason
-        == "none of the faults started: check their starts and targets"
+    assert hunted(struck, injects=False).reason == (
+        "none of the faults started: check their starts and targets. A planned fault "
+        "needs a `start` before the end of the run, and a host or a pod that exists at "
+        "that time; random faults need a longer run"
     )
-    assert (
-        hunted(Crash("a", start=At(100))).reason
-        == "none of the faults started: check their starts and targets"
+    assert hunted(Crash("a", start=At(100))).reason == (
+        "none of the faults started: check their starts and targets. A planned fault "
+        "needs a `start` before the end of the run, and a host or a pod that exists at "
+        "that time; random faults need a longer run"
     )
     assert hunted(struck, Crash("@follower:3", start=NOW)).warnings == (
-        "no fault of '@follower:3' ever started: make more runs, or longer ones",
+        (
+            "no fault of '@follower:3' ever started: make more runs, or longer ones "
+            "(--runs, or a scenario's chaos_s)"
+        ),
     )
     with pytest.raises(UnknownHostError, match=r"did you mean '@leader'(?s:.*)schedule 0"):
         hunted(Crash("@leeder", start=NOW))
@@ -272,7 +277,10 @@ def test_a_hunt_reports_a_missed_role_that_only_some_schedules_name():
     other, late = [Crash("a", start=NOW)], [Crash("@leader", start=At(100))]
 
     assert warnings(other, late, other) == (
-        "no fault of '@leader' ever started: make more runs, or longer ones",
+        (
+            "no fault of '@leader' ever started: make more runs, or longer ones (--runs, or "
+            "a scenario's chaos_s)"
+        ),
     )
     assert warnings(late, [Crash("@leader", start=NOW)], late) == ()
 

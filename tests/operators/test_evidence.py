@@ -18,9 +18,13 @@ from kactors.scenario import Apply, Scenario
 from kactors.search.runner import Runner
 
 
-def judgement_after(*, plans=1, started=1, changes=0, is_judged=True, evidence=(), idle=()):
+def judgement_after(
+    *, plans=1, started=1, changes=0, is_judged=True, evidence=(), idle=(), lost=(), warnings=()
+):
     stages, ledger = SimpleNamespace(name="db"), Ledger(*[print] * 5, Checkpoint(), Runner())
     ledger.planned["crash"] = plans
+    ledger.lost += lost
+    ledger.warnings += warnings
     ledger.tried += [Tried("db-create", "crash", "", is_judged=is_judged)] * plans
     ledger.cover(Coverage(runs=plans, faults_started=started, evidence=evidence))
     specs = SpecCampaign(stages, ledger, ["crash"], print)
@@ -41,12 +45,26 @@ def test_one_fault_or_one_change_is_enough():
 @pytest.mark.reports("controller-worked", "fault-took-effect", "run-judged")
 def test_an_empty_campaign_says_what_it_lacks():
     assert judgement_after(plans=0).reason.startswith("no plan was run, because db did nothing")
-    assert (
-        judgement_after(started=0).reason == "none of the faults had an effect: check their targets"
+    assert judgement_after(started=0).reason == (
+        "none of the faults had an effect: check their targets. Select other kinds with --fault"
     )
     assert judgement_after(is_judged=False).reason == (
-        "none of the runs with faults was judged: if the operator waits for a simulated database, "
-        "give its image with --images; if the processes of runs have died, run the command again"
+        "none of the runs with faults was judged, because a limit has ended the command "
+        "first: raise --max-time or --runs"
+    )
+
+
+def test_the_reason_for_unjudged_runs_names_their_cause():
+    died = Notice("runs-lost", "crash 1: its process was killed")
+    waits = Notice("run-not-judged", "db-create: this was not judged")
+
+    assert judgement_after(is_judged=False, lost=[died]).reason == (
+        "none of the runs with faults was judged, because their processes have died. The first "
+        "one: crash 1: its process was killed"
+    )
+    assert judgement_after(is_judged=False, warnings=[waits]).reason == (
+        "none of the runs with faults was judged, because db seems to wait for a database whose "
+        "containers are only simulated: give the database's image with --images"
     )
 
 

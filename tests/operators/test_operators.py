@@ -168,7 +168,7 @@ def test_a_limit_names_the_runs_with_two_replicas_that_it_has_prevented() -> Non
 
     assert (result["complete"], result["inconclusive"]) == (
         False,
-        "no run finished: fix any errors, or allow more time",
+        "no run finished within the time limit: raise --max-time (in pytest, --kactors-max-time)",
     )
     assert result["skipped"] == [
         "no time was left for these workloads: db-create with two replicas; raise --max-time"
@@ -199,7 +199,11 @@ def test_a_refused_manifest_and_an_unknown_workload_are_left_out_and_named(deplo
 
     assert result["workloads"] == ["db-create"]
     assert "db-create: RoleBinding b was not applied: " in "".join(result["warnings"])
-    warning = "--workload typo matches no workload: correct it, or leave it out to test all"
+    warning = (
+        "--workload typo matches no workload: correct it, or leave it out to test all. The "
+        "workloads are db-create, db-recreate, db-spec, db-users-off-and-on, "
+        "db-users-on-off-and-on, db-users-switched-on and db-users-recreate"
+    )
     assert warning in result["warnings"]
 
 

@@ -18,8 +18,25 @@ def run(listed=1, started=1, *, took_effect=False):
 @pytest.mark.parametrize(
     ("runs", "wanted", "faults", "reason"),
     [
-        ([], 2, (), "no run finished: fix any errors, or allow more time"),
-        ([run()], 2, (), "none of the faults had an effect: check their targets"),
+        (
+            [],
+            2,
+            (),
+            (
+                "no run finished before the command ended: correct the error if one is printed "
+                "above; otherwise run this test on its own, and raise --max-time (in pytest, "
+                "--kactors-max-time)"
+            ),
+        ),
+        (
+            [run()],
+            2,
+            (),
+            (
+                "none of the faults had an effect: check their targets. Aim them at hosts or "
+                "pods that are busy at that time, or lengthen them"
+            ),
+        ),
         ([run(), run(took_effect=True)], 2, (), ""),
         ([run(0, 0), run(0, 0)], 2, (), ""),
         ([run()], 1, ("cut",), ""),

@@ -77,9 +77,15 @@ def test_an_inconclusive_report_has_its_reason_for_people_and_for_a_replay(monke
     report = report_of(LACKING)
 
     properties = dict(report.user_properties)
-    assert report.longrepr == "INCONCLUSIVE: no run finished: fix any errors, or allow more time"
-    assert (
-        properties["kactors_inconclusive"] == "no run finished: fix any errors, or allow more time"
+    assert report.longrepr == (
+        "INCONCLUSIVE: no run finished before the command ended: correct the error if "
+        "one is printed above; otherwise run this test on its own, and raise --max-time "
+        "(in pytest, --kactors-max-time)"
+    )
+    assert properties["kactors_inconclusive"] == (
+        "no run finished before the command ended: correct the error if one is printed "
+        "above; otherwise run this test on its own, and raise --max-time (in pytest, "
+        "--kactors-max-time)"
     )
     assert json.loads(properties["kactors_verdict"]) == LACKING.as_json()
 
@@ -173,7 +179,11 @@ def test_missing_evidence_makes_a_test_inconclusive_even_if_it_may_fail(verdicts
     assert (
         report.longrepr
         == expected.longrepr
-        == "INCONCLUSIVE: no run finished: fix any errors, or allow more time"
+        == (
+            "INCONCLUSIVE: no run finished before the command ended: correct the error if "
+            "one is printed above; otherwise run this test on its own, and raise --max-time "
+            "(in pytest, --kactors-max-time)"
+        )
     )
     assert not hasattr(expected, "wasxfail")
 

@@ -337,7 +337,11 @@ def test_a_chart_whose_helm_does_not_finish_is_not_left_out(script, tmp_path, mo
     status, result = run("web", "--event=drain", "--no-fixes")
     assert (status, result["inconclusive"]) == (
         3,
-        "no run finished: fix any errors, or allow more time",
+        (
+            "no run finished, because a process has died or failed (the warning runs-lost "
+            "says how): run the command again; if the process was killed by SIGKILL, free "
+            "some memory first"
+        ),
     )
     assert "`helm template` did not render" in result["warnings"][0]
 

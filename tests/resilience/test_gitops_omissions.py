@@ -167,3 +167,14 @@ def test_an_optional_value_that_is_missing_gets_no_placeholder(read, holders):
     reference = {"kind": "ConfigMap", "name": "web", "targetPath": "count", "optional": True}
     write({"web.yaml": [helm_release(valuesFrom=[reference], values={"replicas": 1}), *holders]})
     assert values_of(read("web.yaml")) == {"replicas": 1}
+
+
+def test_the_warning_about_a_folder_with_one_application_names_the_rest(read):
+    write({"web/ks.yaml": flux_kustomization("web", "web/app")})
+    write(
+        {
+            "web/app/all.yaml": Web().objects,
+            "web/app/kustomization.yaml": {"resources": ["all.yaml"]},
+        }
+    )
+    assert "also has web/app: run `kactors run web/app`" in warnings_of(read("web"))

@@ -183,10 +183,12 @@ def test_a_parent_that_does_not_render_comes_first_and_its_children_share_a_row(
     status, entries, _ = survey("--from=HEAD", "--markdown=../summary.md")
     assert (status, [*entries]) == (3, ["a@root", "b@root", "other", "root"])
     headline, *lines = Path("../summary.md").read_text().splitlines()
-    assert headline.endswith(
+    reason, _, problem = headline.partition(" (root: ")
+    assert reason.endswith(
         "not checked: root and other; correct the problem that is listed for each, and run the "
         "check again"
     )
+    assert "a typo" in problem
     parent, rest, _ = [line for line in lines if "| not checked |" in line]
     assert "a typo" in parent
     assert rest == "| 2 applications that it deploys | not checked | |"

@@ -63,7 +63,9 @@ def test_a_whole_check_passes_and_may_become_a_baseline():
     assert interrupted.judgement.verdict == "inconclusive"
     assert interrupted.why_incomplete == "the check was interrupted"
     late = attrs.evolve(interrupted, out_of_time=True)
-    assert late.judgement.reason == "the time limit ended it"
+    assert late.judgement.reason == (
+        "the time limit ended it: raise --max-time (in pytest, --kactors-max-time)"
+    )
     assert late.why_incomplete == "the time limit ended the check"
 
 
@@ -82,10 +84,7 @@ def test_the_basic_evidence_cannot_be_waived():
 def test_a_run_whose_process_has_died_prevents_a_pass_and_a_new_baseline():
     result = check(trial={"is_complete": False, "lost": [Notice("runs-lost", "it died")]})
     assert result.judgement.reason == "a run is missing"
-    assert result.why_incomplete == (
-        "not all events were run: correct the errors that the warnings report, and run the check "
-        "again"
-    )
+    assert result.why_incomplete == "not all events were run: it died"
 
 
 @pytest.mark.reports("applications-read")
@@ -160,8 +159,9 @@ def test_jsonnet_counts_as_unread_unless_argo_cd_excludes_it(read, exclude, code
 def test_a_doubtful_failure_of_helm_has_to_be_accepted():
     trial = {"failures": [("install", Failure("refused", "install", ROLLOUT, "no such kind"))]}
     assert check(trial=trial).judgement.reason == (
-        "Helm has failed, perhaps only in the simulation: deploy the release to a real test "
-        "cluster, and if that works, give --accept deployer-failed"
+        "Helm has failed, perhaps only in the simulation: deploy the release to a real "
+        "test cluster, and if that works, give --accept deployer-failed. The warning "
+        "with that code has the error"
     )
     assert check(trial=trial, accept=["deployer-failed"]).judgement.verdict == "held"
 

@@ -95,9 +95,9 @@ def test_a_workload_that_never_comes_up_hides_no_other_and_allows_no_pass():
 
     (finding,) = judgement("not-settled:*/db").findings
     assert finding.id.endswith("default/web")
-    assert (
-        judgement("not-settled").reason == "no run got to its final checks: "
-        "fix the failure that ended the runs, even if it is accepted"
+    assert judgement("not-settled").reason == (
+        "no run got to its final checks: fix the failure that ended the runs, even if "
+        "it is accepted; to see it in full, run without its --accept"
     )
 
 
@@ -106,7 +106,10 @@ def test_a_scenario_whose_only_fault_has_no_effect_is_inconclusive():
     outcome = attrs.evolve(SMALL, faults=faults).run()
     waived = Acceptance.of(["missing-evidence:small:fault-took-effect"])
 
-    assert outcome.judgement.reason == "none of the faults had an effect: check their targets"
+    assert outcome.judgement.reason == (
+        "none of the faults had an effect: check their targets. Aim them at hosts or "
+        "pods that are busy at that time, or lengthen them"
+    )
     assert attrs.evolve(outcome, acceptance=waived).verdict == "held"
 
 

@@ -300,11 +300,18 @@ def test_a_goal_that_watched_nothing_is_not_judged(misspelt):
     [
         (
             {"goals": [Always("kept", NoPodsDeleted("wbe"))]},
-            "none of the goals was judged: check the names in them",
+            (
+                "none of the goals was judged: check the names in them. Each must name objects "
+                "that the scenario creates, and its `after` must be before the end of the run"
+            ),
         ),
         (
             {"faults": FaultPlan((Bounce("n1", start=At(90), end=For(1)),))},
-            "none of the faults started: check their starts and targets",
+            (
+                "none of the faults started: check their starts and targets. A planned fault "
+                "needs a `start` before the end of the run, and a host or a pod that exists at "
+                "that time; random faults need a longer run"
+            ),
         ),
         (
             {"programs": [lambda: None]},

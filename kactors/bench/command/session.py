@@ -55,18 +55,21 @@ class Session:
     def judgement(self) -> Judgement:
         """The verdict so far."""
         runner = self.options.runner
+        errors = [one for one in self.findings if one.code in {"workload-failed", "exception"}]
         if runner.out_of_time:
             lack = "the time limit ended the measurement: raise --max-time"
+        elif errors:
+            error = errors[0].partition("\n")[0]
+            lack = f"the measurement is incomplete: correct this error, even if accepted: {error}"
         else:
-            lack = (
-                "the measurement is incomplete: correct any error above, and run it again to its "
-                "end"
-            )
+            lack = "the measurement is incomplete: run the command again, and let it run to its end"
         evidence = (
             Evidence("measurement-finished", lack, self.complete),
             Evidence(
                 "pod-scheduled",
-                "no pod was scheduled: check that there are pods, and that they fit on the nodes",
+                "no pod was scheduled: check that there are pods, and that they fit on the nodes. "
+                "Compare their requests, selectors and tolerations with the nodes of the workload "
+                "or the trace",
                 self.has_scheduled,
                 can_be_waived=True,
             ),

@@ -142,9 +142,19 @@ def _regressions(results: Sequence[Rounds], earlier: Earlier, tolerance: float) 
     for result in results:
         comparison = result.compared(earlier)
         if comparison is None:
+            if all(record.complete for record in result.records):
+                cause = (
+                    "none of its measured pods was scheduled: lower their requests, add nodes, or "
+                    "correct the plugin that rejects them"
+                )
+            else:
+                cause = (
+                    "its run ended before a pod was measured: correct the workload's error if one "
+                    "is reported, and otherwise raise --max-time"
+                )
             text = (
-                f"{result.title}: there is no throughput to compare with the baseline; check why "
-                "no pod was measured"
+                f"{result.title}: there is no throughput to compare with the baseline, because "
+                f"{cause}"
             )
             yield Notice("regression", text, name=result.title, figure="no-throughput")
         elif comparison.differs and comparison.ratio < 1 - tolerance:

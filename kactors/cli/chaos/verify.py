@@ -127,7 +127,8 @@ def verify(
         if difference:
             echo(
                 "Look in the code that made this event for iteration over a set, or for a clock, "
-                "random numbers or files from outside the simulation.",
+                "random numbers or files from outside the simulation. If a built-in component "
+                "made it, look in the code that builds the scenario's objects and steps.",
                 err=True,
             )
     echo_notices(attrs.evolve(judgement, findings=()))  # this command has no --accept

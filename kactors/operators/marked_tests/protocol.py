@@ -290,7 +290,8 @@ class _MarkedTest:
         was_called = any(report.when == "call" for report in reports)
         evidence = Evidence(
             "test-called",
-            "the setup of the test has failed: correct the error in its fixtures",
+            "the setup of the test has failed: correct the error in its fixtures; "
+            "`pytest --setup-show` lists them up to the one that fails",
             was_called,
         )
         judgement = self._caller.judge(

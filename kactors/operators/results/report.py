@@ -15,6 +15,11 @@ from kactors.scenario.report.markup import heading, tag, verdict_header
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
 from kactors.search.junit import Case, junit_xml
 
+_SPEC_ADVICE: Final = "To fix it, let the operator handle this change, or let its CRD refuse it."
+_FAULT_ADVICE: Final = (
+    "To fix it, let the operator recover from this fault. For its whole log, replay the run with "
+    "--logs DIR."
+)
 _LINE_MAX: Final = 200
 #: The findings are the page's content here, and not a short list above charts.
 _STYLE: Final = """pre, code { white-space: pre-wrap; overflow-wrap: anywhere; }
@@ -169,6 +174,7 @@ def _details(finding: Found, file: Path | None) -> Iterator[str]:
         yield "The baseline has this finding, but not these parts of it:"
         yield from (f"  {one.workload}: {one.damage}" for one in _new_parts(finding))
     if finding.fails:
+        yield _SPEC_ADVICE if is_spec else _FAULT_ADVICE
         yield from (accept_line(finding.notice_of(one)) for one in _new_parts(finding))
     else:
         yield from (f"Accepted: {notice.id}" for notice in finding.notices)

@@ -130,7 +130,8 @@ class SpecCampaign:
         if state and settles and not observed.has_pods:
             message = (
                 f"{baseline.title} keeps {state}, so the operator may not be done: check whether "
-                "the sample needs something that is missing"
+                "the sample needs something that is missing, such as a Secret, and give its "
+                "manifest with --samples"
             )
             self.ledger.warn(Notice("sample-not-ready", message, sample=baseline.title))
         elif state and settles:

@@ -36,8 +36,10 @@ PLACEHOLDERS: Final = (
     "Do not apply this as shown: some values are redacted. --patches DIR writes the real ones."
 )
 _NOT_ALL_EVENTS: Final = (
-    "not all events were run: correct the errors that the warnings report, and run the check again"
+    "not all events were run: run the check again, without Ctrl-C and with a larger --max-time"
 )
+#: The codes of the warnings that say why events could not be run.
+_OBSTACLES: Final = ("cluster-not-up", "chart-not-installed", "runs-lost")
 #: The codes of the warnings that say why evidence is missing.
 _REASONS: Final = {
     "applications-read": UNREAD,
@@ -151,22 +153,33 @@ class Result:
         doubt = (
             f"{trial.installation.lifecycle.deployer} has failed, perhaps only in the simulation: "
             "deploy the release to a real test cluster, and if that works, give --accept "
-            "deployer-failed"
+            "deployer-failed. The warning with that code has the error"
         )
         # A run whose process has died counts as a missing one.
         has_ended = trial.is_complete or bool(trial.lost)
         return (
             Evidence("workloads-came-up", down, not trial.down),
-            Evidence("events-ran", _NOT_ALL_EVENTS, has_ended),
-            Evidence(
-                "workload-checked",
-                "no event applied to any workload (select other events with --event)",
-                has_impacts,
-            ),
+            Evidence("events-ran", self._why_events_are_missing(), has_ended),
+            Evidence("workload-checked", self._why_no_event_applied(), has_impacts),
             Evidence("applications-read", unread, not unread_codes, can_be_waived=True),
             Evidence("pod-templates-ran", without_operator, not custom, can_be_waived=True),
             Evidence("deployer-succeeded", doubt, not trial.doubts, can_be_waived=True),
         )
+
+    def _why_events_are_missing(self) -> str:
+        """Return the text for the case that not all events were run, with its cause."""
+        for warning in (*self.untested, *self.trial.lost):
+            if warning.code in _OBSTACLES:
+                return f"not all events were run: {self.redactor.mask(warning)}"
+        return _NOT_ALL_EVENTS
+
+    def _why_no_event_applied(self) -> str:
+        """Return the text for the case that no event applied to a workload, with its remedy."""
+        lack = "no event applied to any workload"
+        others = [event for event in self.trial.columns if event not in self.trial.kinds]
+        if others:
+            return f"{lack} (select other events with --event): try {listed(others)}"
+        return f"{lack}: give a workload at least one replica, and a node that it may run on"
 
     def _is_waived(self, evidence: Evidence) -> bool:
         """Return whether evidence is missing, and the user has accepted that or all its reasons."""
@@ -186,7 +199,7 @@ class Result:
                 else "the check was interrupted"
             )
         if not (self.trial.runs and self.trial.is_complete):
-            return _NOT_ALL_EVENTS
+            return self._why_events_are_missing()
         gaps = (one for one in self._evidence() if not one.observed)
         return next((gap.lack for gap in gaps if not self._is_waived(gap)), "")
 

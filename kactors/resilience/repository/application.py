@@ -86,7 +86,7 @@ class Deployed:
             return []
         text = (
             f"the plugin of {self.manifest} was not run: render the application yourself, and "
-            "check its output"
+            "check its output with `kactors run`"
         )
         return [Notice("part-not-built", text, kind="plugin", name=self.manifest.name)]
 

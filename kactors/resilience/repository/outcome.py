@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from enum import StrEnum
 from functools import cached_property
 from pathlib import Path
-from typing import Any, NamedTuple
+from textwrap import shorten
+from typing import Any, Final, NamedTuple
 
 import attrs
 
@@ -18,6 +19,9 @@ from kactors.resilience.report import sarif, text
 from kactors.resilience.report.result import Result
 from kactors.scenario.manifest_files import Origin
 from kactors.search.junit import Case
+
+#: The verdict quotes this many characters of the reason why an application was not checked.
+_PROBLEM_LENGTH_MAX: Final = 200
 
 
 class Status(StrEnum):
@@ -113,12 +117,15 @@ class Outcome:
     def judgement(self) -> Judgement:
         """The verdict, with the findings and the warnings of all applications."""
         reports = {entry.name: entry.report.judgement for entry in self.entries if entry.report}
-        unchecked = [entry.name for entry in self.rows if entry.status is Status.NOT_CHECKED]
+        unchecked = [entry for entry in self.rows if entry.status is Status.NOT_CHECKED]
         undecided = [name for name, one in reports.items() if one.verdict == "inconclusive"]
         not_checked = (
-            f"not checked: {listed(unchecked)}; correct the problem that is listed for each, and "
-            "run the check again"
+            f"not checked: {listed(entry.name for entry in unchecked)}; correct the problem that "
+            "is listed for each, and run the check again"
         )
+        if unchecked:
+            problem = shorten(unchecked[0].reason, _PROBLEM_LENGTH_MAX, placeholder=" ...")
+            not_checked += f" ({unchecked[0].name}: {problem})"
         no_verdict = f"no verdict for {listed(undecided)}"
         if undecided:
             first = undecided[0]

@@ -46,7 +46,7 @@ from kactors.resilience.repository.revision import Tree, export
 from kactors.resilience.repository.settings import narrowed, settings_of, with_absolute_paths
 from kactors.scenario.errors import InvalidScenario
 
-_CUT_OFF: Final = "the command ended before its turn: run it again, with more time"
+_CUT_OFF: Final = "the command ended before its turn: run it again, with more time (--max-time)"
 _Scratch = Callable[[], Path]
 
 

@@ -316,7 +316,8 @@ def _changes(environment: RunEnvironment, upgrade: Upgrade, trial: Trial) -> Ite
         if len(pods) < fewest or not all(is_true(pod, "Ready") for pod in pods):
             text = (
                 f"the upgrade of {new.label} was not measured: its old version did not come up; "
-                "check the old release on its own to see why"
+                "check the old release on its own to see why, by giving it to `kactors run` "
+                "without --from"
             )
             trial.warnings.append(
                 Notice("upgrade-not-tested", text, reason="old-down", name=new.label)
@@ -389,7 +390,8 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
                 Notice(
                     "service-not-called",
                     f"no calls were made to Service {name_of(port.service)}: declare the port "
-                    f"{port.target}, at which {workload.label} listens",
+                    f"{port.target}, at which {workload.label} listens, as a containerPort in its "
+                    "pod template",
                     names=f"{name_of(port.service)}/{port.target}",
                 )
                 for port in release.ports

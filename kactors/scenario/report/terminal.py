@@ -15,6 +15,30 @@ from kactors.search.campaign import Campaign
 
 #: Maximum missed probes that are named; a short hunt misses most.
 _PROBES_SHOWN = 5
+#: The next step for each code of a finding, if its explanation names no field to change.
+_ADVICE = {
+    "goal-violated": (
+        "To see what led to this, repeat the run with --report FILE.html. Then change the "
+        "workload, or relax the goal if this is acceptable."
+    ),
+    "not-settled": (
+        "To see what a pod waits for, repeat the run with --why POD. If the cluster is only slow, "
+        "give the scenario a longer come_up_s (at the start) or converge_s (after the faults)."
+    ),
+    "step-failed": (
+        "Correct the step. If a fault is in its way, give it a longer patience_s, or may_fail if "
+        "it is allowed to fail."
+    ),
+    "exception": (
+        "Correct the code that raised this. If no code of yours takes part, report it as a bug in "
+        "kactors, with the replay command."
+    ),
+    "invariant-violated": (
+        "Repeat the run with --report FILE.html to see which program, controller or step of yours "
+        "led to this, and correct it. If none did, report a bug in kactors, with the replay "
+        "command."
+    ),
+}
 
 
 def outcome_lines(outcome: Outcome) -> Iterator[str]:
@@ -70,6 +94,10 @@ def _finding_lines(outcome: Outcome) -> Iterator[str]:
             if (details := violation.details()) not in shown:
                 shown.append(details)
                 yield from (" " * 12 + line for line in details)
+        has_edits = any(violation.explanation.edits for violation in group.violations)
+        if not has_edits and not outcome.real_time:  # a live run has no --why and no replay
+            codes = dict.fromkeys(violation.finding.code for violation in group.violations)
+            yield from (_ADVICE[code] for code in codes if code in _ADVICE)
         yield from dict.fromkeys(map(accept_line, map(outcome.finding_of, group.violations)))
     for row in outcome.timeline.availability:
         yield from _problem_lines(row.service, row)

@@ -110,12 +110,16 @@ def _evidence(
     if images.are_given and images.simulated and any(images.given):
         lack = (
             "all containers were simulated: no pod used any of the images. "
-            "Check that the images' names match those in the manifests"
+            "Check that the images' names match those in the manifests, or give "
+            "--images NAME=PATH with the name that a manifest uses"
         )
         yield Evidence("image-used", lack, any(map(images.given.find, environment.known.images)))
     histories = (history for group in environment.histories.values() for history in group)
     if operations := [operation for history in histories for operation in history.operations]:
-        lack = "no operation of any client succeeded: check the addresses that the clients use"
+        lack = (
+            "no operation of any client succeeded: check the addresses that the clients use. Each "
+            "needs the name of a Service or a host, and a port on which a server listens"
+        )
         has_succeeded = any(map(_has_succeeded, operations))
         yield Evidence("operation-acknowledged", lack, has_succeeded, can_be_waived=True)
     yield from environment.scene.evidence

@@ -70,7 +70,8 @@ def _missed_nodes(environment: RunEnvironment) -> Iterator[Notice]:
             yield Notice(
                 "not-simulated",
                 f"steps, Calls and Gone that name the zone {zone} leave out the nodes that the "
-                "autoscaler has added to it. To include all, give its pools a fixed size",
+                "autoscaler has added to it. To include all, give its pools a fixed size: "
+                "remove `most` from the zone's node pools in the topology",
                 feature="added-nodes",
                 of=zone,
             )

@@ -544,7 +544,8 @@ class Course:
         finished = Evidence(
             "end-reached",
             "no run got to its final checks: "
-            "fix the failure that ended the runs, even if it is accepted",
+            "fix the failure that ended the runs, even if it is accepted; "
+            "to see it in full, run without its --accept",
             is_finished,
         )
         return attrs.evolve(coverage, untested=untested).requiring(finished)

@@ -44,7 +44,10 @@ if TYPE_CHECKING:
 #: afterwards, and so can change between releases.
 _ADVICE: Final[Mapping[str, str]] = {
     "availability-too-low": "Answer more requests during faults, or lower --availability",
-    "clients-stalled": "Look in the nodes' logs for a request that was never answered",
+    "clients-stalled": (
+        "Look in the nodes' logs for a request that was never answered; --log-stderr prints more "
+        "of them"
+    ),
     "duplicate-value": "Check that retries, restarts and other nodes cannot repeat a value",
     "inconsistent-offsets": "Let the nodes agree on each offset before they use it",
     "lost-write": "Acknowledge a write only when it is stored, and retry its replication",
@@ -117,7 +120,8 @@ class MaelstromOutcome(AcceptingOutcome):
                 Evidence(
                     "run-completed",
                     "no run has reached its end: "
-                    "fix the failure that ended the runs, even if it is accepted",
+                    "fix the failure that ended the runs, even if it is accepted; "
+                    "to see it in full, run without its --accept",
                     self.is_complete,
                 ),
                 Evidence("operation-acknowledged", idle, self.answered > 0),
@@ -307,7 +311,7 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         Notice(
             "node-not-checked",
             f"the final reads of {node} failed, so its state was not checked: "
-            "look in its log for the reason",
+            "look in its log for the reason, and let it answer again once the faults have ended",
         )
         for node in sorted(cluster.clients.unread_nodes)
         if not cluster.ended_early

@@ -268,7 +268,8 @@ def _excused_losses(missing: int) -> Notice:
     text = (
         f"the queue lacked {counted(missing, 'acknowledged value')} at the end, which dequeues "
         "without an answer may have taken while it recovered. Give it a longer `recovery`, or let "
-        "dequeue raise Refused if it has not reached the store"
+        "dequeue raise Refused if it has not reached the store. `recovery` is an argument of "
+        "Store, in seconds, and Refused is in kactors.testing.stores"
     )
     return Notice("queue-losses-excused", text)
 

@@ -79,7 +79,10 @@ def failover_evidence(
     if fault_of_failover(store) is None:
         return []
     observed = _LEADER in absent or all(member in absent for member in store.members)
-    remedy = "Make more runs or longer ones, and give its client is_leader() if it has none"
+    remedy = (
+        "Make more runs or longer ones, and give its client is_leader() if it has none. The "
+        "settings are --runs, and `duration` of the Store"
+    )
     # A client may follow a redirection to the member that is cut off, so both have to agree.
     if measurements.failover_s is None:
         observed = False

@@ -99,11 +99,14 @@ def hunt_evidence(store: Store, campaign: Campaign, measurements: Measurements) 
     faults = [name for name in faults if WRITE_AFTER.format(name) not in probes]
     lack = (
         f"no write was acknowledged after these kinds of faults: {listed(faults)}. "
-        "Make more runs or longer ones"
+        "Make more runs or longer ones (--runs, or `duration` of the Store)"
     )
     evidence.append(Evidence("write-after-each-fault", lack, not faults, can_be_waived=True))
     workloads = [name for name in measurements.workloads if WRITE_IN.format(name) not in probes]
-    lack = f"no write was acknowledged in these workloads: {listed(workloads)}. Make more runs"
+    lack = (
+        f"no write was acknowledged in these workloads: {listed(workloads)}. Make more runs "
+        "(--runs), or see why writes fail with: --no-faults --history FILE --logs"
+    )
     evidence.append(Evidence("write-in-each-workload", lack, not workloads, can_be_waived=True))
     return evidence
 

@@ -117,7 +117,7 @@ class StoreOutcome(AcceptingOutcome):
         for name in () if has_failed else self.untested:
             text = (
                 f"the operation {name} never succeeded, so it was not tested: "
-                "check the client's method, or make more runs"
+                "check the client's method, or make more runs (--runs)"
             )
             untested[name] = Notice("operation-not-tested", text, operation=name)
         has_written = self.acknowledged > 0

@@ -324,7 +324,7 @@ class Sweep:
         if not self._has_begun:
             reason = (
                 "the run without faults has not passed: fix its failure even if it is accepted, "
-                "or allow more time"
+                "or allow more time (`max_time` or --kactors-max-time) if no failure is shown"
             )
         elif not self._points:
             reason = (

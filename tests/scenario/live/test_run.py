@@ -275,11 +275,18 @@ def test_a_goal_about_a_built_in_kind_is_kept_to_be_checked_or_refused(kind: str
     [
         (
             {"faults": FaultPlan((TornWrite("m1", start=At(0), end=For(1)),))},
-            "faults started: check their starts and targets",
+            (
+                "faults started: check their starts and targets. A planned fault needs a "
+                "`start` before the end of the run, and a host or a pod that exists at that "
+                "time; random faults need a longer run"
+            ),
         ),
         (
             {"goals": (Always("one leader", NoTwoLead()),)},
-            "goals was judged: check the names in them",
+            (
+                "goals was judged: check the names in them. Each must name objects that the "
+                "scenario creates, and its `after` must be before the end of the run"
+            ),
         ),
     ],
 )

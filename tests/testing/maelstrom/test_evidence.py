@@ -37,8 +37,8 @@ def test_one_answer_is_enough():
         (
             {"is_complete": False},
             (
-                "no run has reached its end: "
-                "fix the failure that ended the runs, even if it is accepted"
+                "no run has reached its end: fix the failure that ended the runs, even if it is "
+                "accepted; to see it in full, run without its --accept"
             ),
         ),
     ],

@@ -196,8 +196,8 @@ def test_a_node_that_cannot_be_read_in_the_end_is_named(tmp_path: Path) -> None:
     assert outcome.problems == ()
     assert outcome.limits == (
         (
-            "the final reads of n1 failed, so its state was not checked: "
-            "look in its log for the reason"
+            "the final reads of n1 failed, so its state was not checked: look in its log "
+            "for the reason, and let it answer again once the faults have ended"
         ),
     )
 
@@ -227,9 +227,9 @@ def test_a_run_that_cannot_go_on_after_an_accepted_failure_is_no_pass(tmp_path):
     outcome = outcome_of(tmp_path, "echo", "answer = None", accepted=("node-not-ready",))
 
     assert outcome.new_findings == []
-    assert (
-        judge(outcome.coverage).reason == "no run has reached its end: "
-        "fix the failure that ended the runs, even if it is accepted"
+    assert judge(outcome.coverage).reason == (
+        "no run has reached its end: fix the failure that ended the runs, even if it is "
+        "accepted; to see it in full, run without its --accept"
     )
 
 

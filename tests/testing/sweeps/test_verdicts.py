@@ -87,7 +87,7 @@ def test_a_pass_needs_a_checked_fault_and_no_new_cause(outcomes, headline):
 def test_a_failure_without_faults_cannot_be_accepted_into_a_pass():
     assert swept([], failed("known")).reason.endswith(
         "the run without faults has not passed: fix its failure even if it is accepted, "
-        "or allow more time"
+        "or allow more time (`max_time` or --kactors-max-time) if no failure is shown"
     )
     assert swept([], failed("new")).verdict == "violated"
 
@@ -457,9 +457,10 @@ def test_each_cause_has_files_of_its_own_if_there_may_be_several(keep_going, pag
 def test_missing_evidence_reads_as_its_verdict():
     judgement = Caller().judge(Coverage(runs=0))
 
-    assert (
-        str(MissingEvidence(judgement))
-        == "INCONCLUSIVE: no run finished: fix any errors, or allow more time"
+    assert str(MissingEvidence(judgement)) == (
+        "INCONCLUSIVE: no run finished before the command ended: correct the error if "
+        "one is printed above; otherwise run this test on its own, and raise --max-time "
+        "(in pytest, --kactors-max-time)"
     )
 
 

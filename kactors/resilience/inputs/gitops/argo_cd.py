@@ -25,6 +25,7 @@ from kactors.resilience.inputs.gitops.chart_sources import (
     values_files,
 )
 from kactors.resilience.inputs.gitops.fields import Fields, Manifest, parse_map, parse_values
+from kactors.resilience.inputs.gitops.repository import plain_url
 from kactors.resilience.inputs.gitops.schemas import admitted
 from kactors.resilience.inputs.gitops.variables import map_strings, placeholder
 from kactors.resilience.inputs.gitops.workspace import Rendering, Workspace, combined, manifests_of
@@ -168,7 +169,8 @@ def _render_chart(
         if "://" in local:
             message = (
                 f"a remote values file of {application} was not read: copy it into the repository "
-                "to have its values checked"
+                f"to have its values checked. In valueFiles, replace {plain_url(local)} with the "
+                "path of the copy"
             )
             space.warnings.append(
                 Notice("values-not-read", message, object=application, source="remote")

@@ -236,7 +236,7 @@ class _Copy:
                     if field(plugin, "apiVersion") != "builtin":
                         message = (
                             f"a plugin of kustomize was not run: {field(plugin, 'kind')}; build "
-                            "the kustomization yourself, and check its output"
+                            "the kustomization yourself, and check its output with `kactors run`"
                         )
                         warning = Notice(
                             "part-not-built", message, kind="plugin", name=field(plugin, "kind")

@@ -251,7 +251,7 @@ class _Selection:
         if len(source.objects) == len(own) == len(parents) == 1 and own[0] == parents[0].obj:
             text = (
                 f"of {path}, only {parents[0]} was checked; give the other objects in a run of "
-                "their own"
+                f"their own. {_advice_on_rest(path, parents[0])}"
             )
             self.space.warnings.append(
                 Notice("objects-left-out", text, reason="below", names=parents[0])
@@ -292,7 +292,7 @@ class _Selection:
             if others and not is_chosen:
                 text = (
                     f"objects beside {parents[0]} were left out: {listed(others)}; check them in "
-                    "a run of their own"
+                    "a run of their own, by giving `kactors run` a file or a folder with only these"
                 )
                 if unread := as_field(m.name for m in others if is_application(m.obj)):
                     warning = Notice("application-not-rendered", text, names=unread)
@@ -374,6 +374,23 @@ class _Selection:
         advice = ", with the same --set" if self.given.settings else ""  # they may be passwords
         heading = f"{self.path} has {problem or lack}. Check one of its applications{advice}:"
         raise InvalidScenario("\n  ".join((heading, *sorted(set(commands)))))
+
+
+def _advice_on_rest(folder: Path, application: Manifest) -> str:
+    """Return how to check the parts of a folder that its only application does not deploy."""
+    rest = []
+    for entry in sorted(folder.iterdir()):
+        if entry.name.startswith("."):
+            continue
+        may_have_manifests = entry.is_dir() or entry.suffix in {".yaml", ".yml", ".json"}
+        if may_have_manifests and entry.resolve() != application.origin.file.resolve():
+            rest.append(entry)
+    if not rest:
+        return "The folder has no other file with manifests, so no action is needed"
+    return (
+        f"The check includes all that it deploys. The folder also has {listed(rest)}: run "
+        f"`{shell_command('kactors', 'run', rest[0])}` or the like for what it does not deploy"
+    )
 
 
 def _is_deleted(names: set[str], own: list[Manifest], deployed: list[Manifest]) -> bool:

@@ -73,7 +73,8 @@ def hunt_evidence(tested: Implementation, acceptance: Acceptance, writes: float)
         lack = (
             "no run has repeated a failure of the calibration, the first runs that measure your "
             "Raft and cannot be replayed. Look for the bug in your Raft, make more runs to get a "
-            f"replay, or accept its id if it is known. The failure: {violation.finding.with_id}"
+            "replay (raise --runs or --max-time), or accept its id if it is known. The failure: "
+            f"{violation.finding.with_id}"
         )
         is_accepted = acceptance.accepts(summary)
         evidence.append(Evidence("calibration-passed", lack, is_accepted, in_every_run=True))
