@@ -31,12 +31,13 @@ Verdict = Literal["held", "violated", "inconclusive"]
 #: The exit status of a command for each verdict. Status 2 is for usage errors and broken files.
 EXIT_STATUS: Final[Mapping[Verdict, int]] = {"held": 0, "violated": 1, "inconclusive": 3}
 
-_MORE_TIME: Final = "raise --max-time (in pytest, --kactors-max-time)"
+#: The advice of each text about a time limit that was reached.
+MORE_TIME: Final = "raise --max-time (in pytest, --kactors-max-time)"
 _NO_RUN_FINISHED: Final = (
     "no run finished before the command ended: correct the error if one is printed above; "
-    f"otherwise run this test on its own, and {_MORE_TIME}"
+    f"otherwise run this test on its own, and {MORE_TIME}"
 )
-_NO_RUN_IN_TIME: Final = f"no run finished within the time limit: {_MORE_TIME}"
+_NO_RUN_IN_TIME: Final = f"no run finished within the time limit: {MORE_TIME}"
 _ALL_RUNS_LOST: Final = (
     "no run finished, because a process has died or failed (the warning runs-lost says how): run "
     "the command again; if the process was killed by SIGKILL, free some memory first"
@@ -334,7 +335,7 @@ def judge(
     if new_findings:
         verdict, reason = "violated", ""
     elif interrupted:
-        reason = f"the time limit ended it: {_MORE_TIME}" if out_of_time else "it was interrupted"
+        reason = f"the time limit ended it: {MORE_TIME}" if out_of_time else "it was interrupted"
     elif lacks:
         reason = "; ".join(lacks)
     elif lost:

@@ -13,10 +13,11 @@ from time import sleep  # noqa: TID251 - a limit is real time, which no run sees
 from typing import TYPE_CHECKING, Final
 
 from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import MORE_TIME
 from kactors.search.display import Display
 from kactors.search.error_locations import users_line
 from kactors.search.limits import Limits, TimeUp
-from kactors.search.runner import TIME_OPTION, Runner
+from kactors.search.runner import Runner
 
 if TYPE_CHECKING:
     from kactors.forks.stack_probe import StackProbe
@@ -32,7 +33,7 @@ def cut_off_text(activity: str, problem: TimeUp) -> Notice:
     """Return a warning about work that a limit has ended, with the user's line if there is one."""
     line = users_line(problem)
     place = f" (in {line})" if line else ""
-    return Notice("cut-off", f"the time limit cut off {activity}{place}: raise {TIME_OPTION}")
+    return Notice("cut-off", f"the time limit cut off {activity}{place}: {MORE_TIME}")
 
 
 @contextmanager

@@ -33,7 +33,7 @@ import attrs
 from kactors.console.plain_text import listed
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
-from kactors.evidence.verdict import Evidence, Judgement, judge
+from kactors.evidence.verdict import MORE_TIME, Evidence, Judgement, judge
 from kactors.search.dask_workers import SchedulerLost, Workers
 from kactors.search.display import Display
 from kactors.search.limits import Limits, TimeUp
@@ -54,8 +54,6 @@ _AFTER_DEATH: Final = ("and is run once more", "again: this run is missing")
 _OVERDUE_FACTOR: Final = 5
 #: Without a finished run to compare with, a run is suspected to be endless after these seconds.
 _FIRST_RUN_S: Final = 30
-#: The option that sets the time limit, as warnings name it.
-TIME_OPTION: Final = "--max-time (in pytest, --kactors-max-time)"
 
 
 @attrs.frozen
@@ -195,7 +193,7 @@ class Runner(Limits):
             place = f" (in {line})" if line else ""
             text = (
                 f"the time limit cut off {name} after {wall_s:.0f} s{place}: "
-                f"look for an endless loop, or raise {TIME_OPTION}"
+                f"look for an endless loop, or {MORE_TIME}"
             )
             if run.subject in self._longest_s or wall_s > _FIRST_RUN_S:
                 self.cut_off.append(Notice("cut-off", text))
@@ -411,7 +409,7 @@ class Runner(Limits):
         if self.out_of_time and runs < (self.wanted or 0):
             text = (
                 f"the time limit ended the search after {runs:,} of {self.wanted:,} runs: "
-                f"raise {TIME_OPTION}, or ask for fewer runs"
+                f"{MORE_TIME}, or ask for fewer runs"
             )
             return (Notice("runs-left", text),)
         return ()
