@@ -68,8 +68,8 @@ _FOREVER_NS: Final = 1 << 62
 #: The report explains the trouble of at most this many pods.
 _PODS_MAX: Final = 50
 _NO_GOALS: Final = (
-    "the session had no goals (to check some, open a scenario that has them), as with "
-    "`kactors play zone-loss`; if you were only exploring, no action is needed"
+    "the session had no goals (to check some, open a scenario that has them). For example, "
+    "`kactors play zone-loss` has goals. If you were only exploring, no action is needed"
 )
 
 
