@@ -13,6 +13,14 @@ ACCEPTED = [
         "after a TLS socket has failed, the alerts that OpenSSL tries to send cannot be counted",
     ),
     (
+        "one_host",
+        (
+            r"(s\[\d\])\.shutdown\(socket\.SHUT_(WR|RDWR)\).*\n(.*\n)*"
+            r"\1\.send\(.*expected !BrokenPipeError32, got !OSError107"
+        ),
+        "versions of Linux differ in the error of a Unix socket that is shut down and unconnected",
+    ),
+    (
         "grpcio",
         r"'stream_.*: expected .*(Locally cancelled|error from Core).*, got .*!AioRpcError.*$",
         "grpc.aio may lose the status of a call that fails while its requests are written",
