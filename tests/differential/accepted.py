@@ -21,6 +21,16 @@ ACCEPTED = [
         "versions of Linux differ in the error of a Unix socket that is shut down and unconnected",
     ),
     (
+        "one_host",
+        r"os\.write.*expected !OSError107, got !NotSimulated",
+        "os.write refuses a datagram socket, also the end of a pair that Linux has disconnected",
+    ),
+    (
+        "grpcio",
+        r"^setup.*'pool'.*\n(.*\n)*.*expected .*DEADLINE_EXCEEDED.*, got .*'UNKNOWN'",
+        "grpc.aio may hang if a blocking generator in an asynchronous server raises",
+    ),
+    (
         "grpcio",
         r"'stream_.*: expected .*(Locally cancelled|error from Core).*, got .*!AioRpcError.*$",
         "grpc.aio may lose the status of a call that fails while its requests are written",

@@ -21,6 +21,8 @@ _SAME = (
     (r"127\.0\.0\.1:\d+", "PLACE"),
     (r'\{"level":.*?\}\n', ""),
     (r"\b[0-9a-f]{11,16}\b", "ID"),
+    # One in 256 of our IDs is this short. A number of that length would be a hash.
+    (r"\b(?=\d*[a-f])[0-9a-f]{9,10}\b", "ID"),
     (r"/[0-9a-f]{11,16}\b", "/ID"),
     (r"\b\d{13,20}\b", "ID"),
     (r" +ID\b", " ID"),
