@@ -27,7 +27,7 @@ ACCEPTED = [
     ),
     (
         "grpcio",
-        r"^setup.*'pool'.*\n(.*\n)*.*expected .*DEADLINE_EXCEEDED.*, got .*'UNKNOWN'",
+        r"(?m)^call\(.*expected .*DEADLINE_EXCEEDED.*, got .*'UNKNOWN', .Unexpected <class",
         "grpc.aio may hang if a blocking generator in an asynchronous server raises",
     ),
     (
