@@ -20,8 +20,9 @@ from kactors.scenario.errors import InvalidScenario
 #: Users' values of ``--accept-warning`` may have any of these names for that event.
 _DRAIN_ALL_NAMES: Final = ("drain-all", DRAIN_ALL, "the upgrade")
 _OF_ROLLOUTS: Final = ("operator-not-run", "rollout-as-deployment")
-#: The warning of earlier releases that Argo CD's files with parameters were not applied.
+#: The id and the text of an earlier warning that Argo CD's files with parameters were not applied.
 _OF_OVERRIDES: Final = "values-not-read:Application-*:overrides"
+_TEXT_OF_OVERRIDES: Final = "overrides of parameters were ignored"
 #: The warnings of earlier releases, which users may still accept, with their texts.
 _RETIRED: Final = {
     "survived-by-timing": (
@@ -59,12 +60,16 @@ class _ReleaseRule(Rule):
     def names_retired_warning(self) -> bool:
         if self.value.partition(":")[0] in _RETIRED or fnmatchcase(self.value, _OF_OVERRIDES):
             return True
+        if not isinstance(self.rule, WarningText):
+            return False
+        # The text went on with the paths of the files.
+        if has_text(_TEXT_OF_OVERRIDES, self.value) or ".argocd-source" in self.value:
+            return True
         return any(
             has_text(text.format(workload.label).replace("drain-all", name), self.value)
             for text in _RETIRED.values()
             for workload in self.release.workloads
             for name in _DRAIN_ALL_NAMES
-            if isinstance(self.rule, WarningText)
         )
 
     def names_cause_of(self, finding: Notice) -> bool:

@@ -183,6 +183,20 @@ def test_a_path_with_an_unknown_variable_may_deploy_an_application(read):
     assert "overlay-not-applied" in {warning.code for warning in read("apps").source.ignored}
 
 
+def test_a_kustomization_that_does_not_build_is_named_with_its_file(read):
+    broken = flux_kustomization("apps", "apps", components=["missing"])
+    write(FLEET | {"clusters/prod/apps.yaml": broken})
+    text = "Kustomization apps in clusters/prod/apps.yaml was ignored: it does not build"
+    assert text in warnings_of(read("apps/web.yaml"))
+
+
+def test_the_choice_between_two_versions_of_a_source_is_reported(read):
+    newer = resource("OCIRepository", url="oci://charts.invalid/web", ref={"tag": "2.0.0"})
+    write({"web.yaml": helm_release(chartRef=OCI), "a.yaml": OCI_SOURCE, "b.yaml": newer})
+    text = "of several files with OCIRepository web, a.yaml was used"
+    assert text in warnings_of(read("web.yaml"))
+
+
 def test_a_dependency_that_the_cluster_lacks_is_reported(read):
     def depend_on(name):
         apps = flux_kustomization("apps", "apps", postBuild=SETTINGS, dependsOn=[{"name": name}])

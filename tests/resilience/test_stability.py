@@ -195,7 +195,9 @@ def test_a_neighbour_that_enlarges_the_cluster_changes_no_outage(objects, event,
 @small_cluster()
 def test_the_acceptance_of_a_retired_warning_is_no_unused_one():
     ids = "survived-by-timing:web", "drain-incomplete", "values-not-read:Application-web:overrides"
-    acceptance = accepting(*ids, texts=["survived upgrade"])
+    acceptance = accepting(
+        *ids, texts=["survived upgrade", "Overrides of parameters", "web/.argocd-source.yaml"]
+    )
     result = Check(events=(), fixes=False, acceptance=acceptance).run(Web().objects)
     assert "unused-accept" not in {warning.code for warning in result.warnings}
 

@@ -277,8 +277,8 @@ def as_deployed(flux: Flux, path: Path, files: Collection[Path]) -> list[Manifes
     if len(owners) > 1:
         places = [f"{p.kustomization or p.folder} of {cluster.entry}" for cluster, p in owners]
         text = (
-            f"{path} was read as {places[0]} deploys it. For {listed(places[1:])}, give that "
-            "cluster's path and choose with --release"
+            f"several Kustomizations deploy {path}, and it was read as {places[0]} deploys it. "
+            f"For {listed(places[1:])}, give that cluster's path and choose with --release"
         )
         space.warnings.append(Notice("ambiguous-source", text, object=part.kustomization or path))
     if not part.kustomization and (part.folder == path or not is_kustomization(part.folder)):
@@ -290,9 +290,10 @@ def as_deployed(flux: Flux, path: Path, files: Collection[Path]) -> list[Manifes
         return _objects_of(flux, part, kustomize.included_by(*paths))
     except InvalidScenario as problem:
         owner, reason = part.kustomization or part.folder, " ".join(str(problem).split())
+        place = part.kustomization.origin.file if part.kustomization else flux.cluster.entry
         text = (
-            f"{owner} of {flux.cluster.entry} was ignored: it does not build: {reason}; correct "
-            "that to have it applied"
+            f"{owner} in {place} was ignored: it does not build: {reason}; correct that to have "
+            "it applied"
         )
         space.warnings.append(Notice("overlay-not-applied", text, object=owner))
         return None
