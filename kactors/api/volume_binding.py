@@ -32,6 +32,8 @@ BIND_COMPLETED: Final = "pv.kubernetes.io/bind-completed"
 BOUND_BY_CONTROLLER: Final = "pv.kubernetes.io/bound-by-controller"
 SELECTED_NODE: Final = "volume.kubernetes.io/selected-node"
 _OLD_CLASS: Final = "volume.beta.kubernetes.io/storage-class"
+#: The phases of a volume whose claim was deleted. No other claim can bind to it.
+RELEASED_PHASES: Final = frozenset({"Released", "Failed"})
 #: The CSI drivers that serve the classes of disks that Kubernetes once had built in.
 MIGRATED_DRIVERS: Final = {
     "kubernetes.io/aws-ebs": "ebs.csi.aws.com",

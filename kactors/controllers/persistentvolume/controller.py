@@ -21,6 +21,7 @@ from kactors.api.pods import is_terminal
 from kactors.api.volume_binding import (
     BIND_COMPLETED,
     BOUND_BY_CONTROLLER,
+    RELEASED_PHASES,
     SELECTED_NODE,
     bound_claim,
     bound_status,
@@ -318,7 +319,7 @@ class PersistentVolumeBinder(ObjectController):
 
     async def _release(self, volume: Object) -> None:
         """Release a volume whose claim is gone, and reclaim it."""
-        if field(volume, "status", "phase") not in {"Released", "Failed"}:
+        if field(volume, "status", "phase") not in RELEASED_PHASES:
             volume = await self._set_phase(volume, "Released")
         await self._reclaim(volume)
 

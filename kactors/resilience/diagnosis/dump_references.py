@@ -10,7 +10,12 @@ from collections.abc import Iterator
 from kactors.api.dumps.dump import Dump
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
-from kactors.api.volume_binding import class_of, default_storage_class, names_storage_class
+from kactors.api.volume_binding import (
+    RELEASED_PHASES,
+    class_of,
+    default_storage_class,
+    names_storage_class,
+)
 from kactors.console.plain_text import listed
 from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.release import Identity, Workload, identity_of
@@ -65,17 +70,9 @@ class _Inventory:
             if self._lacks(("PersistentVolume", "", volume)):
                 yield _missing(subject, label, "PersistentVolume", volume, effect)
             elif obstacle := self._obstacle_to_binding(volume, claim):
-                yield Diagnosis(
-                    Severity.BROKEN,
-                    Cause.MISSING_OBJECT,
-                    f"{label or title_of(subject)} needs PersistentVolume {volume}, which "
-                    f"{obstacle} in the dump",
-                    subject,
-                    workload=label,
-                    effect=effect,
-                    remedy="name a free volume, or remove the claimRef of this one",
-                    detail=f"PersistentVolume/{volume}",
-                )
+                remedy = "name a free volume, or remove the claimRef of this one"
+                problem = f"{obstacle} in the dump"
+                yield _missing(subject, label, "PersistentVolume", volume, effect, remedy, problem)
             return
         classes = self._all("StorageClass")
         if not self._dump.of("StorageClass") or self._has_volume(claim):
@@ -107,7 +104,7 @@ class _Inventory:
         volume = next(
             (obj for obj in self._dump.of("PersistentVolume") if name_of(obj) == name), {}
         )
-        if (phase := field(volume, "status", "phase")) in {"Released", "Failed"}:
+        if (phase := field(volume, "status", "phase")) in RELEASED_PHASES:
             return f"has the phase {phase}"
         # Namespaces are not compared, because a chart may be checked in another one than its own.
         holder = field(volume, "spec", "claimRef", "name")
@@ -164,14 +161,19 @@ def _first_claims(owner: Workload) -> Iterator[Object]:
 
 
 def _missing(
-    subject: Object, label: str, kind: str, name: str, effect: str, remedy: str = ""
+    subject: Object,
+    label: str,
+    kind: str,
+    name: str,
+    effect: str,
+    remedy: str = "",
+    problem: str = "neither the release nor the dump has",
 ) -> Diagnosis:
-    """Return the diagnosis that ``subject`` names an object which does not exist."""
+    """Return the diagnosis that ``subject`` names an object which it cannot have."""
     return Diagnosis(
         Severity.BROKEN,
         Cause.MISSING_OBJECT,
-        f"{label or title_of(subject)} needs {kind} {name}, which neither the release nor the dump "
-        "has",
+        f"{label or title_of(subject)} needs {kind} {name}, which {problem}",
         subject,
         workload=label,
         effect=effect,

@@ -11,7 +11,12 @@ from typing import Final
 from kactors.api.dumps.dump import Dump
 from kactors.api.meta import is_being_deleted, labels_of, name_of
 from kactors.api.objects import Object, deep_copy, field
-from kactors.api.volume_binding import class_of, default_storage_class, names_storage_class
+from kactors.api.volume_binding import (
+    RELEASED_PHASES,
+    class_of,
+    default_storage_class,
+    names_storage_class,
+)
 from kactors.controllers.persistentvolume.controller import NO_PROVISIONER
 from kactors.resilience.inputs.release import identity_of
 from kactors.resilience.inputs.stand_ins import is_claim_of
@@ -40,7 +45,7 @@ def static_volumes(dump: Dump, objects: Sequence[Object]) -> list[Object]:
 
 def _can_bind(volume: Object) -> bool:
     """Return whether any PVC could get a volume; one that was released needs an administrator."""
-    if is_being_deleted(volume) or field(volume, "status", "phase") in {"Released", "Failed"}:
+    if is_being_deleted(volume) or field(volume, "status", "phase") in RELEASED_PHASES:
         return False
     return bool(field(volume, "spec", "capacity") and field(volume, "spec", "accessModes"))
 

@@ -8,6 +8,7 @@ from typing import Final, NoReturn
 
 import attrs
 
+from kactors.api.manifests import MANIFEST_SUFFIXES
 from kactors.console.plain_text import listed
 from kactors.console.terminal_text import shell_command
 from kactors.evidence.notice import Notice
@@ -382,7 +383,7 @@ def _advice_on_rest(folder: Path, application: Manifest) -> str:
     for entry in sorted(folder.iterdir()):
         if entry.name.startswith("."):
             continue
-        may_have_manifests = entry.is_dir() or entry.suffix in {".yaml", ".yml", ".json"}
+        may_have_manifests = entry.is_dir() or entry.suffix.lower() in MANIFEST_SUFFIXES
         if may_have_manifests and entry.resolve() != application.origin.file.resolve():
             rest.append(entry)
     if not rest:
