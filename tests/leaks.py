@@ -47,17 +47,25 @@ def _descriptors():
     return found - _of_shared_fixtures
 
 
-def _check_closed(owner, descriptors):
-    if not descriptors or descriptors.isdisjoint(_descriptors()):
-        return
-    gc.unfreeze()
-    gc.collect()
+def _open_files():
+    """Return the description of each open file object, by its descriptor."""
     files = {}
     for file in (o for o in gc.get_objects() if type(o) is io.FileIO):
         with suppress(ValueError):  # It is closed.
             files[file.fileno()] = str(file)
+    return files
+
+
+def _check_closed(owner, descriptors):
+    if not descriptors or descriptors.isdisjoint(_descriptors()):
+        return
+    gc.unfreeze()
+    files = _open_files()
     # Other descriptors never warn, and libraries keep some for good, as the fork server does.
     leaks = {one for one in descriptors if one[0] in files or stat.S_ISSOCK(one[2])}
+    if not leaks:
+        return  # A full collection would take seconds.
+    gc.collect()
     # A thread may be about to close them. It cannot be joined, because that of a pool never ends.
     deadline = time.monotonic() + THREAD_SECONDS
     while leaks & _descriptors() and threading.active_count() > 1 and time.monotonic() < deadline:
