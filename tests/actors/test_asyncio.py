@@ -449,6 +449,7 @@ def test_an_actor_whose_main_task_is_cancelled_stops(stage: Stage) -> None:
     assert stage.run(work) == Answer(1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("awake_max", [0, 128])
 @pytest.mark.parametrize(
     ("make_group", "start_seconds", "problem"),

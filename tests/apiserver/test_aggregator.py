@@ -456,6 +456,7 @@ def test_answers_without_a_body_leave_the_connection_usable() -> None:
     play(story, OpaqueTea)
 
 
+@pytest.mark.slow
 def test_a_stream_arrives_in_parts_and_breaks_with_its_source() -> None:
     async def story(http: Http, _api: Any) -> None:
         headers = [(b"authorization", f"Bearer {http.token}".encode())]

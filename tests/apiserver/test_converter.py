@@ -264,6 +264,7 @@ def test_objects_from_before_another_version_was_stored_are_converted() -> None:
         cluster.run(story)
 
 
+@pytest.mark.slow
 def test_fields_are_owned_by_the_names_of_each_managers_version() -> None:
     """A webhook converts the objects that are compared; what a manager leaves out goes."""
 

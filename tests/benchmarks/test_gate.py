@@ -26,6 +26,7 @@ def test_every_operator_changes_an_example(half: str) -> None:
         assert all(item["apiVersion"] and item["metadata"]["name"] for item in objects)
 
 
+@pytest.mark.slow
 def test_the_seed_decides_the_changes() -> None:
     changes = generate(FILES, operators("first"), seed=1)
 

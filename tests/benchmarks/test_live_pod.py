@@ -63,6 +63,7 @@ def test_a_run_that_fails_has_no_account(monkeypatch):
     assert (result.exit_code, result.output) == (1, "Error: no pod was scheduled\n")
 
 
+@pytest.mark.slow
 @pytest.mark.live
 def test_the_samples_add_up_to_the_cpu_time_of_the_process(tmp_path):
     shutil.copy(work_sampler.__file__, tmp_path / "sitecustomize.py")

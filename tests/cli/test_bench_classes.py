@@ -125,6 +125,7 @@ def test_a_team_does_not_starve_just_because_some_of_its_jobs_still_wait(last, o
     assert not team["starves"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "rows",
     ["0,100,1,1,8\n1,10,1,8,1", "0,1h,1,8,9\n0,1h,1,4,9\n0,1h,1,0,5", "0,1h,1,8,9"],

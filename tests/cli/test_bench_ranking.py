@@ -46,6 +46,7 @@ def waits(*options):
     return [pair for pair in pairs if pair["figure"] == "jobs.waiting_s.mean"]
 
 
+@pytest.mark.slow
 def test_a_difference_that_survives_every_shift_is_firm():
     result = run(*BOTH, "--report=r.html")
     (pair,) = waits(*BOTH)
@@ -183,6 +184,7 @@ def test_an_executable_that_splits_gangs_is_not_ranked_against_a_policy():
     assert output.count(": no ranking, because other scheduled gangs pod by pod") == 4
 
 
+@pytest.mark.slow
 def test_a_makespan_that_until_has_cut_short_is_not_ranked():
     Path("t.csv").write_text(f"{CLEAR}0,9h,1,0,1\n")
 

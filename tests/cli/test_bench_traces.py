@@ -35,6 +35,7 @@ def _in_folder_with_trace(tmp_path, monkeypatch):
     Path("fullest_plugin.py").write_text(PLUGIN)
 
 
+@pytest.mark.slow
 def test_policies_are_compared_in_all_formats():
     hostile = "+<b>[/x]\x1b[2J"
     policies = ("default", f"{hostile}=bin-packing", "fullest_plugin:Fullest")

@@ -189,6 +189,7 @@ def test_a_hunt_replaces_the_faults_of_a_scenario_and_its_token_says_so(tmp_path
     assert (again.exit_code, again.stderr) == (1, "")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here", "runs_not_cut_off")
 def test_a_subject_gets_every_option(tmp_path):
     (tmp_path / "toy_options.py").write_text(SUBJECT)

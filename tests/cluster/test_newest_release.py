@@ -120,6 +120,7 @@ def test_a_pod_starts_once_its_trust_bundle_exists(cluster):
     run_until(cluster, lambda: is_running(cluster, "trusting"), 30)
 
 
+@pytest.mark.slow
 def test_a_pod_starts_once_its_certificate_is_issued(cluster):
     source = {"signerName": "example.com/s", "keyType": "ED25519", "keyPath": "key.pem"}
     cluster.apply(projecting("signed", podCertificate=source))

@@ -185,6 +185,7 @@ PLACES = [
 both_ways = pytest.mark.parametrize("as_program", [False, True], ids=["call", "program"])
 
 
+@pytest.mark.slow
 @both_ways
 @pytest.mark.parametrize("place", PLACES)
 def test_an_assertion_fails_the_test_and_another_error_is_one_warning(place, as_program):

@@ -143,6 +143,7 @@ def test_code_in_c_gets_a_reset_only_once(reads_first, error):
     assert alone(main) == (error, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["tcp", "tls", "udp"])
 def test_the_copies_of_a_run_share_no_socket(world, kind):
     (own, trusting), heard = contexts(), []

@@ -73,6 +73,7 @@ def result_of(function: Callable[[], Any], kind: str = "program", seed: int = 1)
     return results[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cache", _CACHES)
 @pytest.mark.parametrize(
     ("kind", "value"),

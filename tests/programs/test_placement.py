@@ -134,6 +134,7 @@ def test_a_command_that_is_known_to_need_a_process_has_one_from_its_start(
     assert (program.output, program.exits[0].status) == ("", 0)
 
 
+@pytest.mark.slow
 @needs_executables
 @pytest.mark.parametrize(
     "effect",

@@ -292,6 +292,7 @@ def test_time_passes_while_threads_hand_work_to_each_other_until_a_deadline(worl
     ended(program)
 
 
+@pytest.mark.slow
 def test_a_loop_that_polls_the_clock_takes_ever_longer_steps(world):
     readings = []
 

@@ -276,6 +276,7 @@ spec:
     assert search.found == {"minReplicaCount": 3, "maxReplicaCount": 3}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wanted", [False, True])
 def test_a_boolean_field_is_set_by_a_boolean_value(chart, wanted):
     template = WEB.replace("  replicas:", "  paused: {{ .Values.paused }}\n  replicas:")

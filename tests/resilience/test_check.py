@@ -277,6 +277,7 @@ def test_the_chain_mentions_later_outages():
     assert end.text.endswith("another 2 s of outage follow, beginning at 3.0 s")
 
 
+@pytest.mark.slow
 def test_the_warning_about_a_missing_rollout_names_the_strategy():
     web = Web()
     web.as_kind("StatefulSet")

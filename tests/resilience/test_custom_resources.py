@@ -278,6 +278,7 @@ def test_a_metrics_port_beside_a_routed_one_gets_no_calls_and_the_guess_is_print
     assert "web:9090: it serves metrics, to judge by its name" in warning
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", [None, 7, "[", [[]], {"a": None}], ids=str)
 def test_a_wrong_type_in_any_field_of_a_custom_resource_gives_a_result(value):
     scaler = ("keda.sh/v1alpha1", "ScaledObject", scaled(minReplicaCount=2).objects[-1]["spec"])

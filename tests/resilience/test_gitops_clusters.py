@@ -71,6 +71,7 @@ FLEET = cluster("prod") | {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.reports("ambiguous-source")
 def test_each_cluster_has_the_settings_that_its_own_overlay_builds(read):
     write(FLEET | cluster("dev"))
@@ -109,6 +110,7 @@ def test_settings_are_found_wherever_the_cluster_builds_them(read, files):
     assert values_of(read("apps/web.yaml")) == {"replicas": 5}
 
 
+@pytest.mark.slow
 def test_the_kustomization_of_a_cluster_patches_those_that_it_shares(read):
     change = [{"op": "replace", "path": "/spec/path", "value": "config/dev"}]
     patches = [{"target": {"name": "config"}, "patch": json.dumps(change)}]
@@ -135,6 +137,7 @@ def test_without_a_cluster_a_source_in_another_folder_is_used_with_a_warning(rea
         read("app/web.yaml")
 
 
+@pytest.mark.slow
 def test_a_source_that_the_cluster_lacks_still_has_the_url_of_a_chart(read, monkeypatch):
     urls = []
     monkeypatch.setattr(
@@ -163,6 +166,7 @@ def test_a_reference_is_a_finding_if_it_dangles_only_since_a_change(read):
     assert lost(new.source) == lost(old.source.original) == []
 
 
+@pytest.mark.slow
 def test_a_flux_instance_joins_the_folders_of_its_cluster(read):
     instance = resource("FluxInstance", sync={"path": "clusters/prod"})
     write(FLEET | {
@@ -197,6 +201,7 @@ def test_the_choice_between_two_versions_of_a_source_is_reported(read):
     assert text in warnings_of(read("web.yaml"))
 
 
+@pytest.mark.slow
 def test_a_dependency_that_the_cluster_lacks_is_reported(read):
     def depend_on(name):
         apps = flux_kustomization("apps", "apps", postBuild=SETTINGS, dependsOn=[{"name": name}])
@@ -249,6 +254,7 @@ def test_a_config_map_must_have_the_key_with_the_values(read):
         read("web.yaml")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "flag", "version"),
     [
@@ -330,6 +336,7 @@ def test_a_crd_anywhere_in_the_repository_may_allow_a_newer_field(read):
     assert "were ignored: spec.new" in warnings_of(read("web.yaml"))
 
 
+@pytest.mark.slow
 def test_the_crd_that_a_cluster_builds_wins_over_the_known_one(read):
     write(FLEET | {"clusters/prod/crd.yaml": ANY_HELM_RELEASE})
     write({"apps/web.yaml": helm_release(new=True)})
@@ -365,6 +372,7 @@ def test_names_lead_through_a_chart_to_the_child_of_its_child():
     assert reading.application == "team/shop"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "spec",
     [

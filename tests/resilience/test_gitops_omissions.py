@@ -45,6 +45,7 @@ def test_a_patch_leads_to_its_overlays(read):
         read("patch.yaml")
 
 
+@pytest.mark.slow
 def test_the_folder_of_a_cluster_sets_the_variables_in_paths(read):
     own = resource("Kustomization", "top", path="cluster", postBuild={"substitute": {"S": "prod"}})
     write(STAGES | {
@@ -69,6 +70,7 @@ def test_a_missing_source_is_a_warning_and_a_misspelt_one_an_error(read):
         read("web.yaml")
 
 
+@pytest.mark.slow
 def test_only_optional_values_may_miss_their_hash_suffix(read):
     reference = {"kind": "ConfigMap", "name": "values"}
     index = {"resources": ["web.yaml"], "configMapGenerator": [{"name": "values"}]}
@@ -128,6 +130,7 @@ def test_variables_in_the_descriptions_of_a_crd_cause_no_warning():
     assert not variables.notes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "other", "namespace"),
     [
@@ -145,11 +148,13 @@ def test_a_source_of_another_repository_may_resemble_a_local_one(read, name, oth
     assert f"{name}, which the repository lacks" in warnings_of(read("web.yaml"))
 
 
+@pytest.mark.slow
 def test_a_patch_that_only_mentions_a_helm_release_is_not_its_overlay(read):
     write(STAGES | {"patch.yaml": resource("HelmRelease", "api", dependsOn=[{"name": "web"}])})
     assert not warnings_of(read("base/web.yaml"))
 
 
+@pytest.mark.slow
 def test_a_helm_release_that_a_cluster_deletes_is_not_replaced_by_its_sibling(read):
     write(STAGES | {
         "base/api.yaml": helm_release("api"),

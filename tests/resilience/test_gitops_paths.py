@@ -100,6 +100,7 @@ def test_shell_variables_change_nothing_in_a_repository_without_flux(read):
     assert read("web", charts=None).source == read_source(Path("web"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["k8s/web/ks.yaml", "k8s/web/app"])
 def test_an_artifact_may_be_made_of_a_folder_of_the_repository(read, path):
     parent = flux_kustomization("web", "./web/app", targetNamespace="shop")

@@ -83,6 +83,7 @@ def test_each_cause_has_a_test_with_passwords():
     assert tested == set(Cause)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", test_contradictions.MISTAKES)
 @with_passwords()
 def test_a_contradiction_shows_no_password(name):

@@ -173,6 +173,7 @@ def test_the_children_of_a_parent_that_does_not_build_are_not_taken_for_removed(
     assert changes() == (3, dict.fromkeys(names, "not checked"))
 
 
+@pytest.mark.slow
 def test_a_parent_that_does_not_render_comes_first_and_its_children_share_a_row():
     children = yaml.dump_all(application(name, path=f"apps/{name}") for name in "ab")
     files = {f"apps/{name}/all.yaml": SETTINGS for name in "ab"}
@@ -293,6 +294,7 @@ def test_a_link_that_leads_to_another_folder_of_a_chart_is_a_change():
     assert changes() == (1, {"web": "without workloads"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "files",
     [
@@ -360,6 +362,7 @@ def test_a_values_file_of_another_source_is_an_input():
     assert changes() == (3, {"web": "not checked"})
 
 
+@pytest.mark.slow
 def test_variables_that_another_kustomization_generates_are_inputs():
     variables = {"substituteFrom": [{"kind": "ConfigMap", "name": "variables"}]}
     generator = {"name": "variables", "envs": ["env"], "options": {"disableNameSuffixHash": True}}
@@ -845,6 +848,7 @@ def test_an_application_that_still_has_what_it_needs_stays_unchanged(user, old, 
     assert (status, "user@cluster" in statuses) == (0, False)
 
 
+@pytest.mark.slow
 def test_the_removal_of_an_application_fails_those_that_need_its_objects():
     commit_cluster(user=ingress("db", 5432), infra=service())
     write({"cluster/all.yaml": flux_kustomization("user", "user")})
@@ -960,6 +964,7 @@ def test_a_called_service_may_move_to_another_application_with_its_port(shift, s
     assert changes()[0] == status
 
 
+@pytest.mark.slow
 def test_an_invalid_application_that_renders_as_before_hides_no_loss_of_the_others():
     commit_cluster(user=ingress("db", 5432), infra=service(), odd=service("odd", port="http"))
     write({"infra/all.yaml": OTHER, "odd/all.yaml": Path("odd/all.yaml").read_text() + "# a\n"})

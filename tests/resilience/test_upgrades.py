@@ -832,6 +832,7 @@ def test_a_hook_cannot_precede_the_template_of_its_crd(tmp_path, phase, refusals
     assert len(read_lifecycle(tmp_path, ChartOptions(), source, None).refusals) == refusals
 
 
+@pytest.mark.slow
 @needs_helm
 def test_lookup_finds_the_versions_of_a_crd_and_bears_invalid_objects(tmp_path):
     lookup = 'lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "things.example.com"'

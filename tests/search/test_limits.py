@@ -44,6 +44,7 @@ def test_the_trace_function_of_interrupted_code_is_not_restored():
     assert sys.gettrace() is before
 
 
+@pytest.mark.slow
 def test_the_cpu_time_of_a_copy_counts_and_its_run_is_named():
     runner = Runner(until_cpu_s=family_cpu_s() + 0.2, grace_s=0)
     with runner.searching():

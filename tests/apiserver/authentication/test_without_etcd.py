@@ -12,6 +12,7 @@ from tests.apiserver.cluster import Api, service_account
 from tests.apiserver.http.fronts import Http, play
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "filters",
     [

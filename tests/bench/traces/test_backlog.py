@@ -97,6 +97,7 @@ class Retrying(Replay):
         return progressed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(usually(2, nightly=60)))
 def test_no_pod_that_could_start_or_preempt_is_left_waiting(tmp_path, seed):
     random, text = (

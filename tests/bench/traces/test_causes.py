@@ -17,6 +17,7 @@ def waited_for(folder, rows, *, backlog=True):
     return replayed(folder, "\n".join(lines), nodes=[NODE], policy=policy)["jobs"]["waited_for"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("backlog", [True, False])
 @pytest.mark.parametrize(
     ("rows", "shares"),

@@ -248,6 +248,7 @@ def test_a_job_beyond_the_window_has_neither_pods_nor_warnings(
 LARGE = (("cpu", 128_000),)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("nodes", "files", "wait"),
     [

@@ -178,6 +178,7 @@ def test_a_later_error_gives_its_line(tmp_path, column, statement):
     assert re.search(r'mine\.py(:|"?, line )4\b', ended.out + ended.err), ended.out + ended.err
 
 
+@pytest.mark.slow
 @columns(but=["pytest"])  # its files are written by pytest itself
 def test_no_output_replaces_an_input(tmp_path, column):
     ended = refused_in(tmp_path, column, f"--json {column.reads}")

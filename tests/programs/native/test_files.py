@@ -289,6 +289,7 @@ def _last_output(*lines: str, prepare: str = "") -> str:
     return str(program.output)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "line",
     [

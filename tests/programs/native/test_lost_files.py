@@ -19,6 +19,7 @@ def run_script(world, script):
     return host.machine
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("script", "losses"),
     [

@@ -71,6 +71,7 @@ def test_a_host_has_interfaces_with_its_address(run: Run, c_program: Compile) ->
     assert program.output == "lo 127.0.0.1\neth0 172.29.0.1\nlo ::1\n2 2 one three\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "question",
     [

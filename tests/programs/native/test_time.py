@@ -14,6 +14,7 @@ from kactors.forks.forked_process import in_copy
 from tests.programs.native.conftest import Compile, Run
 
 
+@pytest.mark.slow
 def test_a_day_passes_in_no_time(run: Run, c_program: Compile) -> None:
     """Clocks, sleeps, timers, alarms, signals, pipes, children and what they execute."""
     begun = time.process_time()

@@ -652,6 +652,7 @@ def test_a_drift_may_be_a_float() -> None:
         assert simulation.time == 1.0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("gap_ns", [0, 1])
 def test_many_short_callbacks_for_one_task_are_no_endless_step(gap_ns: int) -> None:
     def work() -> None:

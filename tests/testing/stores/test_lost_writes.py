@@ -46,6 +46,7 @@ LAGGING = [step for n in range(3, 200) for step in (put("x", f"{n}"), get("x", f
 CAS = ("client", Cas("x", "1", "2"), True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("accepted", [(), (STALE,), (LOST,)])
 @pytest.mark.parametrize(
     ("steps", "ids"),

@@ -129,6 +129,7 @@ def test_etcd_revokes_leases_that_are_kept_alive() -> None:
     assert "after m3 has renewed it" in (outcome.violation or "")
 
 
+@pytest.mark.slow
 @needs_redis
 def test_a_failover_of_redis_loses_acknowledged_writes() -> None:
     store = attrs.evolve(READY_MADE["redis-sentinel"], recovery=16.0)

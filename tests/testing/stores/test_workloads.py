@@ -123,6 +123,7 @@ def dequeues_the_newest(self):
     return self.queue.pop() if self.queue else None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", ["registers", "appends", "transactions", "queue"])
 @pytest.mark.parametrize("promise", ["linearizable", "durable"])
 def test_a_correct_store_passes(workload, promise):

@@ -199,6 +199,7 @@ simulated = pytest.mark.parametrize("world_kind", ["sim"], indirect=True)
 on_sockets = pytest.mark.parametrize("world_kind", ["trio", "asyncio"], indirect=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
 @pytest.mark.parametrize("read_before", [0, 1, 16_384])
 def test_a_side_that_has_ended_its_half_reads_all_of_the_other(run, version, read_before):
