@@ -1,5 +1,6 @@
 """Settings for all tests."""
 
+import fcntl
 import gc
 import inspect
 import json
@@ -63,6 +64,16 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.freeze()
         gc.set_threshold(400_000)  # as in simulations; Python's 700 is slow with large heaps
         gc.enable()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, object, object]:
+    """Let workers take turns at a module, so that only the first compiles it and its imports."""
+    if not isinstance(collector, pytest.Module):
+        return (yield)
+    with collector.path.open("rb") as source:
+        fcntl.flock(source, fcntl.LOCK_EX)
+        return (yield)
 
 
 @pytest.hookimpl(tryfirst=True)
