@@ -14,6 +14,7 @@ def report() -> Any:
     return quick_report(codec)
 
 
+@pytest.mark.slow
 def test_every_case_is_measured_both_ways_against_every_baseline(report: Any) -> None:
     """Four messages, three ways, three baselines; and a plain object."""
     assert report["benchmark"] == "codec"
@@ -32,6 +33,7 @@ def test_every_case_is_measured_both_ways_against_every_baseline(report: Any) ->
     ]
 
 
+@pytest.mark.slow
 def test_every_row_has_a_ratio_that_follows_from_its_numbers(report: Any) -> None:
     """Above one is better: fewer nanoseconds."""
     for row in report["rows"]:

@@ -19,6 +19,7 @@ def report() -> Any:
     return quick_report(kernel)
 
 
+@pytest.mark.slow
 def test_every_case_stands_beside_its_baseline(report: Any) -> None:
     """Six against trio, two against simpy."""
     assert report["benchmark"] == "kernel"
@@ -26,6 +27,7 @@ def test_every_case_stands_beside_its_baseline(report: Any) -> None:
     assert sorted(names) == ["simpy"] * 2 + ["trio"] * 6
 
 
+@pytest.mark.slow
 def test_every_row_has_a_ratio_that_follows_from_its_numbers(report: Any) -> None:
     """Above one is better: fewer nanoseconds, or more events a second."""
     for row in report["rows"]:

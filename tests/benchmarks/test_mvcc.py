@@ -15,6 +15,7 @@ def report() -> Any:
     return quick_report(mvcc)
 
 
+@pytest.mark.slow
 def test_everything_a_store_does_is_measured(report: Any) -> None:
     """Writes, reads of the present and of the past, snapshots, compaction."""
     assert report["benchmark"] == "mvcc"
@@ -32,6 +33,7 @@ def test_everything_a_store_does_is_measured(report: Any) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_all_but_compaction_stands_beside_the_sorted_dict(report: Any) -> None:
     """The sorted dict keeps no history, so it has nothing to compact."""
     *compared, compaction = report["rows"]

@@ -24,6 +24,7 @@ def report() -> Any:
     return json.loads(result.output)
 
 
+@pytest.mark.slow
 def test_three_rows_are_measured(report: Any) -> None:
     """Both sorts of schedules against the budget, and the plain ones without checking."""
     assert report["benchmark"] == "raft_schedules"
@@ -34,6 +35,7 @@ def test_three_rows_are_measured(report: Any) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_ratios_follow_from_the_numbers(report: Any) -> None:
     """Above one is more schedules a second."""
     for row in report["rows"]:

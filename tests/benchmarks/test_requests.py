@@ -15,6 +15,7 @@ def report() -> Any:
     return quick_report(requests)
 
 
+@pytest.mark.slow
 def test_every_way_of_talking_is_measured(report: Any) -> None:
     """Requests one by one and many at once, plain and async; messages; streams; the floor."""
     assert report["benchmark"] == "requests"
@@ -29,6 +30,7 @@ def test_every_way_of_talking_is_measured(report: Any) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_every_row_has_a_ratio_that_follows_from_its_numbers(report: Any) -> None:
     """Above one is better: more a second."""
     for row in report["rows"]:

@@ -14,6 +14,7 @@ def report() -> Any:
     return quick_report(wal)
 
 
+@pytest.mark.slow
 def test_every_way_of_appending_is_measured(report: Any) -> None:
     """Three batch sizes, three ways; over zeros; in a group; and the recovery."""
     assert report["benchmark"] == "wal"
@@ -34,6 +35,7 @@ def test_every_way_of_appending_is_measured(report: Any) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_every_row_has_a_ratio(report: Any) -> None:
     """Each is measured on both sides, in a unit that says which way is better."""
     for row in report["rows"]:

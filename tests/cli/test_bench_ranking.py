@@ -192,6 +192,7 @@ def test_a_makespan_that_until_has_cut_short_is_not_ranked():
     assert "makespan: a tie" in run(*BOTH, "--until=10h").stdout
 
 
+@pytest.mark.slow
 def test_a_tie_in_the_mean_wait_points_to_the_classes_that_differ():
     assert "Despite a tie" not in run(*BOTH).stdout
     assert "Despite a tie" not in run(*BOTH[:3], "--policy=twin=default").stdout

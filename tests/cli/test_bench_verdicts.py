@@ -46,6 +46,7 @@ def judged(*arguments: str) -> tuple[int, list[str]]:
     return result.exit_code, [notice["id"] for notice in json.loads(result.stdout)["notices"]]
 
 
+@pytest.mark.slow
 @both
 @pytest.mark.parametrize(
     ("ending", "status"), [("KeyboardInterrupt", 1), ("TimeUp", 3), ("KeyError", 1)]

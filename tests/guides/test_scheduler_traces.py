@@ -40,6 +40,7 @@ def test_the_plugin_of_the_guide_runs():
     assert "assert" in comparison.parsed
 
 
+@pytest.mark.slow
 def test_the_guides_shortest_job_first_runs_the_short_job_first():
     _, code, *_ = Sybil(parsers=[PythonCodeBlockParser()]).parse(PLUGINS).examples()
     Path("shortest_plugin.py").write_text(code.parsed)

@@ -198,6 +198,7 @@ def test_a_session_without_a_search_is_left_alone(pytester):
     assert result.ret == pytest.ExitCode.INTERRUPTED
 
 
+@pytest.mark.slow
 def test_ctrl_c_after_a_search_fails_the_running_test(run, pytester):
     pytester.makepyfile(
         test_it="""

@@ -259,6 +259,7 @@ def test_the_search_keeps_the_values_of_an_application(tmp_path):
     assert ("ConfigMap", "", "a") in search.source.origins
 
 
+@pytest.mark.slow
 def test_the_bounds_of_an_autoscaler_may_have_the_names_of_keda(chart):
     scaler = """
 apiVersion: autoscaling/v2

@@ -213,6 +213,7 @@ def test_an_overlay_patches_the_charts_of_its_base(read):
     )
 
 
+@pytest.mark.slow
 def test_a_kustomization_with_a_chart_in_its_folder_needs_no_option(read):
     write_chart("app/charts/web")
     write({"app/kustomization.yaml": {"helmCharts": [{"name": "web", "releaseName": "web"}]}})

@@ -187,6 +187,7 @@ def test_a_path_with_an_unknown_variable_may_deploy_an_application(read):
     assert "overlay-not-applied" in {warning.code for warning in read("apps").source.ignored}
 
 
+@pytest.mark.slow
 def test_a_kustomization_that_does_not_build_is_named_with_its_file(read):
     broken = flux_kustomization("apps", "apps", components=["missing"])
     write(FLEET | {"clusters/prod/apps.yaml": broken})
@@ -214,6 +215,7 @@ def test_a_dependency_that_the_cluster_lacks_is_reported(read):
         depend_on("configs")
 
 
+@pytest.mark.slow
 def test_the_applications_of_a_cluster_share_its_builds(read, monkeypatch):
     write(FLEET | {"apps/api.yaml": helm_release("api")})
     read("apps/web.yaml")
@@ -221,6 +223,7 @@ def test_the_applications_of_a_cluster_share_its_builds(read, monkeypatch):
     assert read("apps/api.yaml").options.release == "api"
 
 
+@pytest.mark.slow
 def test_a_changed_file_is_built_again(read):
     write(FLEET)
     read("apps/web.yaml")

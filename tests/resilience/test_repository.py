@@ -217,6 +217,7 @@ def test_a_deleted_object_is_reported_in_the_file_that_had_it_or_at_the_workload
     assert lost["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == f"web/{file}"
 
 
+@pytest.mark.slow
 def test_the_row_of_a_removed_application_names_its_data():
     store = resource("ConfigMap", "db") | {"apiVersion": "apps/v1", "kind": "StatefulSet"}
     store["spec"] = {"volumeClaimTemplates": [CLAIM]}
@@ -883,6 +884,7 @@ def test_the_old_findings_of_a_dependent_outside_of_the_folder_are_known():
     assert entry["reason"] is None
 
 
+@pytest.mark.slow
 def test_the_error_of_a_possible_dependent_shows_no_secret():
     web = Web()
     web.container |= {"imagePullPolicy": "hunter2hunter2", "args": ["settings"]}

@@ -132,6 +132,7 @@ def test_a_chart_is_rendered_within_a_running_simulation(tmp_path):
         assert answers_in(world.call("a", render)) == ["Active"]
 
 
+@pytest.mark.slow
 @needs_helm
 def test_kinds_that_the_cluster_lacks_are_rendered_but_are_no_capabilities(tmp_path):
     removed = "apiVersion: policy/v1beta1\nkind: PodDisruptionBudget\nmetadata: {name: old}\n"
@@ -159,6 +160,7 @@ def test_a_packaged_chart_has_its_crds_and_hooks_in_an_upgrade_but_no_tests(tmp_
     assert answers_in(source.objects) == ["true", "true", "v1.24.0"]
 
 
+@pytest.mark.slow
 @needs_helm
 def test_ports_and_owners_from_lookup_do_not_reach_the_cluster_of_a_run(tmp_path):
     copied = """  type: LoadBalancer

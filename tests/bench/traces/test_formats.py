@@ -333,6 +333,7 @@ def test_a_file_without_a_header_is_recognized_after_other_programs_saved_it(tmp
     assert read(tmp_path, change(files[0]), *files[1:])[0] == read(tmp_path, *files)[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_the_warning_about_a_cut_gang_names_the_nearest_limits_that_cut_none(tmp_path, seed):
     random, text, gangs = stream(seed, "gangs"), "arrival,duration,cpu,workers,gang\n", []

@@ -94,6 +94,7 @@ def test_the_components_of_a_heterogeneous_job_are_a_gang_but_those_of_an_array_
     assert [(pod.gang_size, pod.job_size) for pod in pods] == [(2, 2), (2, 2), (0, 1), (0, 1)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SAMPLES)
 def test_files_that_are_given_twice_have_each_job_once(tmp_path, name):
     files = SAMPLES[name].files

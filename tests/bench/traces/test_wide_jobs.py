@@ -55,6 +55,7 @@ def test_a_job_never_waits_for_the_port_that_keeps_its_workers_apart(tmp_path, r
     assert result["jobs"]["waited_for"] == {cause: 1}
 
 
+@pytest.mark.slow
 def test_an_end_neither_tries_nor_looks_at_all_waiting_jobs(tmp_path, monkeypatch):
     looks, may_fit = [], Rooms.may_fit
     monkeypatch.setattr(Rooms, "may_fit", lambda *args: looks.append(1) or may_fit(*args))

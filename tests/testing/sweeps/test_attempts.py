@@ -61,6 +61,7 @@ def warnings_of(programs, workload=lambda: call(("web", 7000), after=0), hosts=N
 RIGHT, WRONG = partial(call, ("db", 7000)), partial(call, ("db", 7001))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("others", [{}, {"worker": [RIGHT]}])
 @pytest.mark.parametrize("hosts", [None, ["web"], ["db"]])
 def test_a_service_whose_connections_are_all_refused_is_a_warning(others, hosts):
