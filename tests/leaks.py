@@ -61,9 +61,11 @@ def _check_closed(owner, descriptors):
         return
     gc.unfreeze()
     files = _open_files()
-    # Other descriptors never warn, and libraries keep some for good, as the fork server does.
+    # Other descriptors may stay open: libraries keep some for good, as the fork server does.
     leaks = {one for one in descriptors if one[0] in files or stat.S_ISSOCK(one[2])}
-    if not leaks:
+    # The owner of a file or a folder, such as `os.scandir`, may still warn when it is collected.
+    may_warn = any(kind in {stat.S_IFREG, stat.S_IFDIR} for _, _, kind in descriptors)
+    if not leaks and not may_warn:
         return  # A full collection would take seconds.
     gc.collect()
     # A thread may be about to close them. It cannot be joined, because that of a pool never ends.

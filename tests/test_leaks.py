@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 TESTS = """
-import gc, socket, tempfile, time
+import gc, os, socket, tempfile, time
 from concurrent.futures import ThreadPoolExecutor
 import pytest
 
@@ -38,6 +38,10 @@ def test_leaks_a_young_socket():
 
 def test_leaks_an_old_socket():
     cycle = in_cycle(socket.socket())
+    gc.collect()
+
+def test_leaks_an_old_iterator_of_a_folder():
+    cycle = in_cycle(os.scandir())
     gc.collect()
 
 def test_leaks_a_frozen_file():
