@@ -73,7 +73,11 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, o
         return (yield)
     with collector.path.open("rb") as source:
         fcntl.flock(source, fcntl.LOCK_EX)
-        return (yield)
+        try:
+            return (yield)
+        finally:
+            # Closing would not release the lock while a fork from the import is still running.
+            fcntl.flock(source, fcntl.LOCK_UN)
 
 
 @pytest.hookimpl(tryfirst=True)
