@@ -2,7 +2,8 @@
 
 The simulation makes up such objects so that the events can run, and thus cannot show that they are
 missing. A dump with any object of a kind is taken to have all of the cluster's objects of that
-kind. Nothing is known about a kind of which it has none.
+kind. Nothing is known about a kind of which it has none. A PersistentVolume that a PVC names also
+counts as missing if it belongs to another PVC, or was released.
 """
 
 from collections.abc import Iterator
