@@ -182,7 +182,6 @@ def test_what_there_is_is_listed(folder: Path) -> None:
     assert found["oracles"]["over-commit"]
 
 
-@pytest.mark.slow
 def test_a_run_is_replayed_from_its_token(folder: Path) -> None:
     first = json.loads(call("run", folder / "tiny.py", "--seed", 5, "--json", "-").output)
     done = call("replay", first["replay"], "--scenarios", folder, "--json", folder / "r.json")
