@@ -26,6 +26,11 @@ ACCEPTED = [
         "os.write refuses a datagram socket, also the end of a pair that Linux has disconnected",
     ),
     (
+        "files",
+        r"os\.symlink\('d', .*\n(.*\n)*os\.utime.*expected \(None, 7\.0\), got \(None, ",
+        "a folder of the machine keeps its times",
+    ),
+    (
         "grpcio",
         r"(?m)^call\(.*expected .*DEADLINE_EXCEEDED.*, got .*'UNKNOWN', .Unexpected <class",
         "grpc.aio may hang if a blocking generator in an asynchronous server raises",

@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import select
 import socket
 import ssl
 import tempfile
@@ -302,3 +303,21 @@ def test_the_copies_of_a_run_share_no_unix_socket(world):
     world.run_for(1)
 
     assert in_copy(go_on) == in_copy(go_on) == go_on() == [b"before", b"ping"]
+
+
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
+@pytest.mark.parametrize("clients", [0, 1])
+@pytest.mark.parametrize("how", [socket.SHUT_RD, socket.SHUT_WR, socket.SHUT_RDWR])
+def test_a_listener_that_is_shut_down_behaves_as_a_real_one(world, how, clients):
+    async def work():
+        with socket.socket(socket.AF_UNIX) as listener:
+            listener.bind("")
+            listener.listen()
+            errors = [error_of(listener.getsockname()) for _ in range(clients)]
+            listener.shutdown(how)
+            poller = select.poll()
+            poller.register(listener, select.POLLIN | select.POLLOUT | select.POLLRDHUP)
+            events = [events for _, events in poller.poll(0)]
+            return errors, events, error_of(listener.getsockname())
+
+    assert run(world, work) == asyncio.run(work())

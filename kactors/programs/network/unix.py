@@ -223,10 +223,11 @@ class UnixStream(UnixSocket):
 
     def events(self) -> int:
         """Return the events that `poll` would report."""
-        events = events_of(next(iter(self.numbers))) if self.numbers else 0
         if self._backlog is None:
-            return events
-        return select.POLLIN if self._backlog else events & select.POLLIN  # after `shutdown`
+            return events_of(next(iter(self.numbers))) if self.numbers else 0
+        # The kernel's socket does not listen, so its events would be those of an unconnected one.
+        events = self._events_of_shutdown(reading=self.shut_read, writing=self.shut_write)
+        return events | select.POLLIN if self._backlog else events
 
     def close(self) -> None:
         """Stop listening; connections that were not accepted are reset."""
@@ -252,7 +253,7 @@ class UnixStream(UnixSocket):
 
         def take() -> tuple[socket.socket, Any]:
             if not self._backlog:
-                is_over = self._backlog is None or (self.events() and sock.gettimeout() is None)
+                is_over = self._backlog is None or (self.shut_read and sock.gettimeout() is None)
                 raise system_error(errno.EINVAL if is_over else errno.EAGAIN)
             simulated, end = self._backlog.popleft()
             accepted = socket.socket(self.family, self._kind, 0, end.detach())
@@ -269,7 +270,7 @@ class UnixStream(UnixSocket):
 
     def _connect(self, address: Any) -> None:
         listener = self._find(address)
-        if listener._backlog is None or (listener.events() and not listener._backlog):
+        if listener._backlog is None or listener.shut_read:
             raise system_error(errno.ECONNREFUSED)
         if len(listener._backlog) >= listener._backlog_size:
             listener._clients[self.table] = None
@@ -311,6 +312,13 @@ class UnixStream(UnixSocket):
             return listens.to_bytes(4, "little")[:size] if size else listens
         return _Real.getsockopt(sock, level, option, size)
 
+    def shutdown(self, sock: Any, how: int) -> None:
+        """End one direction or both; a socket that listens then refuses connections."""
+        self._in_kernel("shutdown", sock, how)
+        self.shut_read |= how != socket.SHUT_WR
+        self.shut_write |= how != socket.SHUT_RD
+        self.changed()
+
     def _in_kernel(self, name: str, sock: Any, *arguments: Any, **options: Any) -> Any:
         call = partial(call_on_pair, self.table, name, sock, *arguments, **options)
         if self._backlog is not None and name != "shutdown":  # with a timeout, Python polls first
@@ -319,7 +327,7 @@ class UnixStream(UnixSocket):
 
 
 for _method in (
-    *("send", "sendall", "sendto", "sendmsg", "shutdown"),
+    *("send", "sendall", "sendto", "sendmsg"),
     *("recv", "recv_into", "recvfrom", "recvfrom_into", "recvmsg_into"),
 ):
     setattr(UnixStream, _method, partialmethod(UnixStream._in_kernel, _method))
