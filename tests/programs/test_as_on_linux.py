@@ -188,6 +188,18 @@ def change_by_descriptor() -> Any:
     return os.stat("f").st_mode, os.stat("f").st_mtime
 
 
+def scan_broken_links() -> Any:
+    for name, target in (("loop", "loop"), ("dangling", "nothing"), ("through_a_file", "f/x")):
+        os.symlink(target, name)
+    results = {}
+    for entry in list(os.scandir()):
+        try:
+            results[entry.name] = entry.is_file(), entry.is_dir()
+        except OSError as error:
+            results[entry.name] = error.errno
+    return results
+
+
 def use_own_names() -> Any:
     os.mkdir("own")
     os.mknod("node") if sys.platform == "linux" else Path("node").touch()
@@ -232,6 +244,7 @@ def wait_for_a_lock() -> object:
         read_what_is_appended,
         lock_twice,
         change_by_descriptor,
+        scan_broken_links,
         use_own_names,
         construct_a_connection,
         use_descriptors_of_folders,

@@ -197,9 +197,17 @@ class _Entry:
         )
 
 
+def _leads_to(has_type: Callable[[int], bool], link: str) -> bool:
+    """Test the type of a link's target; unlike `os.path.isdir`, raise unless it is just missing."""
+    try:
+        return has_type(os.stat(link).st_mode)
+    except FileNotFoundError:
+        return False
+
+
 _FOLLOWING: Final[dict[str, Callable[..., Any]]] = {
-    "is_dir": os.path.isdir,
-    "is_file": os.path.isfile,
+    "is_dir": partial(_leads_to, stat.S_ISDIR),
+    "is_file": partial(_leads_to, stat.S_ISREG),
     "stat": os.stat,
 }
 
