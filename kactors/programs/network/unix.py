@@ -317,7 +317,8 @@ class UnixStream(UnixSocket):
         self._in_kernel("shutdown", sock, how)
         self.shut_read |= how != socket.SHUT_WR
         self.shut_write |= how != socket.SHUT_RD
-        self.changed()
+        if self._backlog is not None:  # only a listener's events depend on these flags
+            self.changed()
 
     def _in_kernel(self, name: str, sock: Any, *arguments: Any, **options: Any) -> Any:
         call = partial(call_on_pair, self.table, name, sock, *arguments, **options)
