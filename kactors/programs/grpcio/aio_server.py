@@ -194,11 +194,12 @@ class _ServicerContext:
 class _SyncServicerContext:
     """The context of a handler that runs in the server's pool of threads."""
 
-    __slots__ = ("_callbacks", "_context", "_has_yielded")
+    __slots__ = ("_callbacks", "_context", "_has_sent_metadata", "_has_yielded")
 
     def __init__(self, context: _ServicerContext) -> None:
         self._context = context
         self._callbacks: list[Callable[[], None]] = []
+        self._has_sent_metadata = False
         self._has_yielded = False
 
     def __getattr__(self, name: str) -> Any:
@@ -224,7 +225,15 @@ class _SyncServicerContext:
         self._run(self._context.abort(code, details, trailing_metadata)).exception()
 
     def send_initial_metadata(self, metadata: Any) -> None:
+        # In the original, this races with the metadata that go out with the first response.
+        if self._has_yielded and not self._has_sent_metadata:
+            self._context._call.engine.warn_of_missing(
+                "grpc-metadata-after-yield",
+                "sends the initial metadata of a call of `grpc.aio` after a synchronous `yield`",
+                "may never end the call",
+            )
         self._run(self._context.send_initial_metadata(metadata)).result()
+        self._has_sent_metadata = True
 
     def add_callback(self, callback: Callable[[], None]) -> None:
         self._callbacks.append(callback)

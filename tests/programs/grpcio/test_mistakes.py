@@ -162,6 +162,23 @@ def test_an_abort_that_may_hang_is_a_warning(world, ask, count, code, warnings):
     assert ["never end" in text for text in world.simulation.limits_met] == [True] * warnings
 
 
+@pytest.mark.parametrize(
+    ("steps", "warnings"),
+    [("metadata response", 0), ("response metadata", 1), ("metadata response metadata", 0)],
+)
+def test_initial_metadata_that_may_hang_are_a_warning(world, ask, steps, warnings):
+    def handle(_, context):
+        for step in steps.split():
+            if step == "metadata":
+                context.send_initial_metadata((("key", "value"),))
+            else:
+                yield b""
+
+    ask(handle, read_all, "unary_stream")
+
+    assert ["never end" in text for text in world.simulation.limits_met] == [True] * warnings
+
+
 @pytest.mark.parametrize("excess", [0, 1])
 def test_too_many_calls_at_once_are_a_warning(world, ask, monkeypatch, excess):
     monkeypatch.setattr(servers, "_PENDING_CALLS_MAX", 3)
