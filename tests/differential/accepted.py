@@ -32,11 +32,6 @@ ACCEPTED = [
     ),
     (
         "grpcio",
-        r"(?m)^call\(.*expected .*DEADLINE_EXCEEDED.*, got .*'UNKNOWN', .Unexpected <class",
-        "grpc.aio may hang if a blocking generator in an asynchronous server raises",
-    ),
-    (
-        "grpcio",
         r"'stream_.*: expected .*(Locally cancelled|error from Core).*, got .*!AioRpcError.*$",
         "grpc.aio may lose the status of a call that fails while its requests are written",
     ),

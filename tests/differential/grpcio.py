@@ -228,6 +228,7 @@ def await_restart(kind):
 
 TEMPLATES = split(
     """call($KIND, [$PLAN]); call($KIND, [$PLAN]); call($KIND, [$PLAN], timeout=None)
+    call($KIND, ['initial ' + $PLAN])
     call($STREAM, ['one two', $PLAN]); call($STREAM, []); call($KIND, ['x'], 'missing')
     call($KIND, ['metadata'], metadata=$METADATA); direct($UNARY, [$PLAN])
     direct($UNARY, ['time metadata'], timeout=LONG, metadata=$METADATA)
@@ -240,6 +241,9 @@ TEMPLATES = split(
 )
 _KINDS = ("unary_unary", "unary_stream", "stream_unary", "stream_stream")
 _STEPS = split("initial;trailing;code;details;abort;raise;metadata;time;peer;one;two;garbage")
+# In an asynchronous server, a blocking generator goes on while its last response is written.
+# The original may hang if the generator then does one of these.
+_RACES_IN_POOL = ("abort", "initial")
 WORDS = {
     "KIND": [repr(kind) for kind in _KINDS],
     "STREAM": [repr(kind) for kind in _KINDS[2:]],
@@ -255,8 +259,7 @@ _LIMITS = [[], [], *([(f"grpc.max_{way}_message_length", 1000)] for way in ("sen
 
 def generate(rng):
     style = rng.choice(["blocking", "blocking", "aio", "aio", "pool"])
-    # The original may hang if a blocking generator in an asynchronous server aborts.
-    steps = [step for step in _STEPS if (style, step) != ("pool", "abort")]
+    steps = [step for step in _STEPS if style != "pool" or step not in _RACES_IN_POOL]
     plans = [repr(" ".join(rng.choices(steps, k=rng.randint(0, 4)))) for _ in range(20)]
     setup = (
         rng.choice(["blocking", "aio"]),

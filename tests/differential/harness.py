@@ -160,7 +160,12 @@ class Comparison:
 
     def _judge(self, lines, seed):
         original, *others = self.generator.RUNNERS
-        expected = original(lines, seed)
+        try:
+            expected = original(lines, seed)
+        except Exception as error:
+            # The nightly run draws its seeds, so nothing else says which program it was.
+            error.add_note(f"seed {seed}: {' ;; '.join(lines)}")
+            raise
         calm = list(lines)
         while calm and getattr(self.generator, "has_races", lambda _: False)(calm):
             calm.pop()

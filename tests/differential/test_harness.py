@@ -49,6 +49,15 @@ def test_a_runner_that_raises_fails_even_if_the_program_has_races():
     assert not compare(lambda _, seed: 0 / seed, has_races=lambda _: True).passed
 
 
+def test_an_original_that_raises_names_its_seed_and_program():
+    def original(lines, seed):
+        raise TimeoutError
+
+    generator = SimpleNamespace(generate=lambda _: ["setup", "a()"], RUNNERS=[original])
+    with pytest.raises(TimeoutError, match=r"seed 7: setup ;; a\(\)"):
+        Comparison(generator, range(7, 9))
+
+
 def test_an_accepted_difference_is_counted_only_for_its_generator():
     comparison = compare(lambda *_: "!NotSimulated", name="tasks", lines=["child()"])
     assert comparison.passed
