@@ -241,8 +241,8 @@ TEMPLATES = split(
 )
 _KINDS = ("unary_unary", "unary_stream", "stream_unary", "stream_stream")
 _STEPS = split("initial;trailing;code;details;abort;raise;metadata;time;peer;one;two;garbage")
-# In an asynchronous server, a blocking generator goes on while its last response is written.
-# The original may hang if the generator then does one of these.
+# In an asynchronous server, a blocking generator goes on while its first response is written.
+# The original may hang if the generator does one of these meanwhile.
 _RACES_IN_POOL = ("abort", "initial")
 WORDS = {
     "KIND": [repr(kind) for kind in _KINDS],

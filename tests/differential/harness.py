@@ -130,7 +130,7 @@ class Comparison:
         try:
             with warnings.catch_warnings(action="ignore"):
                 for seed in seeds:
-                    self._judge(generator.generate(random.Random(seed)), seed)
+                    self._judge_seed(seed)
                 gc.collect()  # or the errors of forgotten tasks would be logged later
         finally:
             logging.disable(level)
@@ -158,14 +158,18 @@ class Comparison:
             ]
         )
 
-    def _judge(self, lines, seed):
-        original, *others = self.generator.RUNNERS
+    def _judge_seed(self, seed):
+        lines = self.generator.generate(random.Random(seed))
         try:
-            expected = original(lines, seed)
+            self._judge(lines, seed)
         except Exception as error:
             # The nightly run draws its seeds, so nothing else says which program it was.
             error.add_note(f"seed {seed}: {' ;; '.join(lines)}")
             raise
+
+    def _judge(self, lines, seed):
+        original, *others = self.generator.RUNNERS
+        expected = original(lines, seed)
         calm = list(lines)
         while calm and getattr(self.generator, "has_races", lambda _: False)(calm):
             calm.pop()
