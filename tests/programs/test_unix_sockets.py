@@ -321,3 +321,16 @@ def test_a_listener_that_is_shut_down_behaves_as_a_real_one(world, how, clients)
             return errors, events, error_of(listener.getsockname())
 
     assert run(world, work) == asyncio.run(work())
+
+
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
+@pytest.mark.parametrize("size", [0, 2**24])
+def test_a_path_that_is_too_long_is_the_first_error_of_a_datagram(world, size):
+    async def work():
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+            sender.shutdown(socket.SHUT_WR)
+            with pytest.raises(OSError, match="too long") as caught:
+                sender.sendto(bytes(size), "x" * 200)
+            return str(caught.value)
+
+    assert run(world, work) == asyncio.run(work())

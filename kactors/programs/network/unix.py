@@ -387,6 +387,8 @@ class UnixDatagrams(UnixSocket):
         """Send a datagram; return its size."""
         *flags, address = flags_and_address
         data = bytes(memoryview(data))
+        if address is not None:  # Python's errors come before those of the kernel
+            address = _name_of(address)
         return self._blocking(sock, lambda: self._send(data, address), *flags, sends=True)
 
     def _send(self, data: bytes, address: Any) -> int:
