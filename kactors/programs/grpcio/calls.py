@@ -154,15 +154,12 @@ class Call(ABC):
     def send(self, message: bytes) -> None:
         """Send a message; `is_sent` tells when the next one may follow."""
         if self.status is None and self._fits(message, "send", "Sent"):
-            self._send_data(framed(message))
+            if self._stream is not None and self._stream.is_open:
+                self._stream.send_data(framed(message))
             self._sent += 1
             if not self._sent % _BURST_MESSAGES:
                 self._is_pausing = True
                 self.engine.after(_BURST_SECONDS, self._end_pause)
-
-    def _send_data(self, data: bytes) -> None:
-        if self._stream is not None and self._stream.is_open:
-            self._stream.send_data(data)
 
     def _end_pause(self) -> None:
         self._is_pausing = False
@@ -286,15 +283,17 @@ class ClientCall(Call):
             return
         self._link, link.queue = link, self.queue
         while self._unsent:
-            stream.send_data(self._unsent.pop(0))
-        if self._is_output_over:
+            self.send(self._unsent.pop(0))
+        if self._is_output_over and stream.is_open:
             stream.end()
         self._changed()
 
-    def _send_data(self, data: bytes) -> None:
+    def send(self, message: bytes) -> None:
+        """Send a message; as in the original, its size is checked only on a connection."""
         if self._stream is None:
-            self._unsent.append(data)
-        super()._send_data(data)
+            self._unsent.append(message)
+        else:
+            super().send(message)
 
     def end_output(self) -> None:
         """End the client's half of the call."""

@@ -155,6 +155,15 @@ def test_a_server_outlives_a_request_that_it_cannot_parse(run):
     assert run(main) == ["INTERNAL", "OK"]
 
 
+def test_a_request_that_is_too_large_fails_as_such_only_on_a_connection(run, server):
+    def main():
+        options = [("grpc.max_send_message_length", 1)]
+        channels = [grpc.insecure_channel(target, options) for target in (TARGET, "a:1")]
+        return [code_of(channel, request=b"xx") for channel in channels]
+
+    assert run(main) == ["RESOURCE_EXHAUSTED", "UNAVAILABLE"]
+
+
 def test_calls_wait_for_a_thread_of_the_pool_up_to_a_limit(run):
     def main():
         _server = serve(workers=2, maximum_concurrent_rpcs=3)
