@@ -236,7 +236,7 @@ class _AioCall:
 
     def _start_with(self, request: bytes, metadata: Any) -> None:
         message = _checked(request)
-        self._call.start(metadata, wait_for_ready=self._waits)
+        self._call.start(metadata, wait_for_ready=self._waits, request=message)
         self._call.send(message)
         self._call.end_output()
 

@@ -94,15 +94,17 @@ class _Result:
 def _start_batch(call: Any, operations: Iterable[Any], queue: Queue, tag: object) -> None:
     """Start operations, in the order of the protocol; put an event into a queue after the last."""
     by_kind = {operation.type(): operation for operation in operations}
+    sending = by_kind.get(_KINDS.send_message)
     if (headers := by_kind.get(_KINDS.send_initial_metadata)) is None:
         pass
     elif isinstance(call, ClientCall):
         waits = bool(headers._flags & cygrpc.InitialMetadataFlags.wait_for_ready)
-        call.start(headers._initial_metadata, wait_for_ready=waits)
+        request = b"" if sending is None else sending._message
+        call.start(headers._initial_metadata, wait_for_ready=waits, request=request)
     else:
         call.send_metadata(headers._initial_metadata)
-    if _KINDS.send_message in by_kind:
-        call.send(by_kind[_KINDS.send_message]._message)
+    if sending is not None:
+        call.send(sending._message)
     if _KINDS.send_close_from_client in by_kind:
         call.end_output()
     if (status := by_kind.get(_KINDS.send_status_from_server)) is not None:

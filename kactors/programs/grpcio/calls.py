@@ -247,6 +247,7 @@ class ClientCall(Call):
         self.queue: Queue | None = None
         self._channel, self._method = channel, method.decode()
         self._headers = b""
+        self._request = b""
         self._unsent: list[bytes] = []
         self._is_output_over = False
         self.outcome: Status | None = None
@@ -255,9 +256,14 @@ class ClientCall(Call):
         seconds = math.inf if deadline is None else deadline - self.engine.wall_time()
         self._due = self.engine.process.monotonic() + seconds
 
-    def start(self, metadata: Any, *, wait_for_ready: bool) -> None:
-        """Send the headers as soon as the channel has a connection."""
-        self._headers = self._encode(metadata)
+    def start(self, metadata: Any, *, wait_for_ready: bool, request: bytes = b"") -> None:
+        """Send the headers as soon as the channel has a connection.
+
+        Args:
+            request: the only request of the call, which the caller sends next. If it is too
+                large, the server does not even get the headers.
+        """
+        self._headers, self._request = self._encode(metadata), request
         self.waits_for_ready = wait_for_ready
         if (seconds := self._due - self.engine.process.monotonic()) <= 1e-6:
             self._expire()
@@ -267,6 +273,8 @@ class ClientCall(Call):
 
     def open(self, link: Link) -> None:
         """Begin the stream, and send what has waited for it."""
+        if not self._fits(self._request, "send", "Sent"):
+            return
         channel = self._channel
         headers = _request_headers(self._method, channel.authority, channel.agent)
         if (seconds := self._due - self.engine.process.monotonic()) < _NEVER:

@@ -164,6 +164,30 @@ def test_a_request_that_is_too_large_fails_as_such_only_on_a_connection(run, ser
     assert run(main) == ["RESOURCE_EXHAUSTED", "UNAVAILABLE"]
 
 
+@pytest.mark.parametrize("interface", [grpc, grpc.aio], ids=["blocking", "aio"])
+def test_a_server_learns_nothing_of_a_single_request_that_is_too_large(run, interface):
+    seen = []
+
+    class Recorder(grpc.ServerInterceptor):
+        def intercept_service(self, continuation, details):
+            seen.append(details.method)
+            return continuation(details)
+
+    async def call_three_times():
+        _server = serve(interceptors=[Recorder()])
+        options = [("grpc.max_send_message_length", 1)]
+        channel = interface.insecure_channel("localhost:50051", options)
+        for method, request in (("/S/Before", b"xx"), ("/S/Echo", b"x"), ("/S/After", b"xx")):
+            with suppress(grpc.RpcError):
+                response = channel.unary_unary(method)(request)
+                if interface is grpc.aio:
+                    await response
+        await asyncio.sleep(1)
+
+    run(lambda: asyncio.run(call_three_times()))
+    assert seen == ["/S/Echo"]
+
+
 def test_calls_wait_for_a_thread_of_the_pool_up_to_a_limit(run):
     def main():
         _server = serve(workers=2, maximum_concurrent_rpcs=3)
