@@ -334,3 +334,32 @@ def test_a_path_that_is_too_long_is_the_first_error_of_a_datagram(world, size):
             return str(caught.value)
 
     assert run(world, work) == asyncio.run(work())
+
+
+@pytest.mark.parametrize("timeout", [None, 0, 1])
+def test_connect_ex_raises_for_a_path_that_is_too_long(world, timeout):
+    async def work():
+        with socket.socket(socket.AF_UNIX) as client:
+            client.settimeout(timeout)
+            with pytest.raises(OSError, match="too long") as caught:
+                client.connect_ex("x" * 200)
+            return str(caught.value)
+
+    assert run(world, work) == asyncio.run(work())
+
+
+@pytest.mark.parametrize(
+    ("family", "kind"),
+    [
+        (socket.AF_UNIX, socket.SOCK_DGRAM),
+        (socket.AF_INET, socket.SOCK_DGRAM),
+        (socket.AF_INET, socket.SOCK_STREAM),
+    ],
+)
+def test_none_is_not_an_address_for_sendto(world, family, kind):
+    async def work():
+        with socket.socket(family, kind) as sender, pytest.raises(TypeError) as caught:
+            sender.sendto(b"a", None)
+        return caught.type
+
+    assert run(world, work) == asyncio.run(work())

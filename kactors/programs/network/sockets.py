@@ -391,9 +391,11 @@ class Socket:
         try:
             self.connect(sock, address)
         except OSError as error:
-            if isinstance(error, socket.gaierror) or not (error.errno or sock.gettimeout()):
-                raise  # the resolver's, or that of a signal's handler
-            return error.errno or errno.EAGAIN  # the latter after a timeout
+            if error.errno and not isinstance(error, socket.gaierror):
+                return error.errno
+            if isinstance(error, TimeoutError) and sock.gettimeout():
+                return errno.EAGAIN
+            raise  # an error of the resolver, of Python's checks or of a signal's handler
         return 0
 
     def listen(self, _: Any, __: int = 0) -> None:
@@ -441,10 +443,17 @@ class Socket:
 
     def send(self, sock: Any, data: Any, flags: int = 0) -> int:
         """Send to the peer; return the number of bytes."""
-        return self.sendto(sock, data, flags, None)
+        return self._send_to(sock, data, None, flags)
 
     def sendto(self, sock: Any, data: Any, *flags_and_address: Any) -> int:
         """Send to an address; return the number of bytes."""
+        *flags, address = flags_and_address
+        if address is None:
+            raise TypeError("sendto(): the address must not be None")
+        return self._send_to(sock, data, address, *flags)
+
+    def _send_to(self, sock: Any, data: Any, address: Any, flags: int = 0) -> int:
+        """Send to an address, or to the peer if the address is None."""
         raise NotImplementedError
 
     def sendall(self, sock: Any, data: Any, flags: int = 0) -> None:
@@ -457,7 +466,7 @@ class Socket:
         """Send several buffers, as transports do from Python 3.12 on."""
         if ancillary:
             self.table.refuse("ancillary data: use `sendto`")
-        return self.sendto(sock, self._joined(sock, buffers), flags, address)
+        return self._send_to(sock, self._joined(sock, buffers), address, flags)
 
     def _joined(self, _: Any, buffers: Any) -> bytes:
         return b"".join(buffers)

@@ -285,9 +285,9 @@ class TcpSocket(Socket):
             return len(data)
         return self._send(sock, data, flags)
 
-    def sendto(self, sock: Any, data: Any, *flags_and_address: Any) -> int:
+    def _send_to(self, sock: Any, data: Any, _: Any, flags: int = 0) -> int:
         """Send data; a connection ignores the address."""
-        return self.send(sock, data, *flags_and_address[:-1])
+        return self.send(sock, data, flags)
 
     def _joined(self, sock: Any, buffers: Any) -> bytes:
         """Leave out what cannot be sent, because a transport offers all its data each time."""

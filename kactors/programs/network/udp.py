@@ -104,11 +104,10 @@ class UdpSocket(Socket):
         assert self.binding is not None, "the route has bound it"
         self.binding.peer, self.own = self.peer, (source, self.own[1])
 
-    def sendto(self, sock: Any, data: Any, *flags_and_address: Any) -> int:
+    def _send_to(self, sock: Any, data: Any, address: Any, flags: int = 0) -> int:
         """Send a datagram; return its size."""
-        *flags, address = flags_and_address
         data = bytes(memoryview(data))
-        return self._blocking(sock, lambda: self._send(data, address), *flags, sends=True)
+        return self._blocking(sock, lambda: self._send(data, address), flags, sends=True)
 
     def _send(self, data: bytes, address: Any) -> int:
         if address is not None:

@@ -383,13 +383,12 @@ class UnixDatagrams(UnixSocket):
             if error.errno != errno.ENOTCONN:
                 raise
 
-    def sendto(self, sock: Any, data: Any, *flags_and_address: Any) -> int:
+    def _send_to(self, sock: Any, data: Any, address: Any, flags: int = 0) -> int:
         """Send a datagram; return its size."""
-        *flags, address = flags_and_address
         data = bytes(memoryview(data))
         if address is not None:  # Python's errors come before those of the kernel
             address = _name_of(address)
-        return self._blocking(sock, lambda: self._send(data, address), *flags, sends=True)
+        return self._blocking(sock, lambda: self._send(data, address), flags, sends=True)
 
     def _send(self, data: bytes, address: Any) -> int:
         if len(data) > self.options["SO_SNDBUF"] - _HEADER_BYTES:
