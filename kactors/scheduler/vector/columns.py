@@ -107,7 +107,8 @@ class Columns:
             if len(self._images) >= self.IMAGES_MAX:
                 self._images.clear()
             there = [{} if node.facts is None else node.facts.images for node in self._nodes]
-            sizes = [images[name] if name in images else 0 for images in there]  # noqa: SIM401
+            # `get` would cost a function call for each node.
+            sizes = [images[name] if name in images else 0 for images in there]
             column = self._images[name] = np.array(sizes, np.int64)
         return column
 

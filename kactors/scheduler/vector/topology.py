@@ -31,7 +31,8 @@ class TopologyColumn:
         self.key = key
         self._numbers: list[int | None] = [None]
         labels = [{} if node.facts is None else node.facts.labels for node in nodes]
-        values = [label[key] if key in label else None for label in labels]  # noqa: SIM401
+        # `get` would cost a function call for each node.
+        values = [label[key] if key in label else None for label in labels]
         distinct = [value for value in dict.fromkeys(values) if value is not None]
         self._known: dict[str, int] = {value: number for number, value in enumerate(distinct, 1)}
         known = self._known
