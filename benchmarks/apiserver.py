@@ -18,7 +18,7 @@ Run with ``python -m benchmarks.apiserver [--quick] [--json]``.
 import statistics
 from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from benchmarks.report import Row, command, compare, cpu_seconds
 from kactors.actors import Address, System, World
@@ -42,8 +42,6 @@ from kactors.etcd.messages import Range
 from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.member import MEMBER_POLICY, EtcdMember
 from kactors.runtime import open_nursery, sleep
-
-ResultT = TypeVar("ResultT")
 
 AUTHORITY: Final = TokenAuthority.from_seed(0)
 ADMIN: Final = AUTHORITY.for_user(admin_user())
@@ -111,7 +109,7 @@ def streamed(*, watchers: int, creates: int) -> Row:
     return on_bench(partial(play_to_watchers, watchers=watchers, creates=creates))
 
 
-def on_bench(story: Callable[[Bench], Awaitable[ResultT]]) -> ResultT:
+def on_bench[ResultT](story: Callable[[Bench], Awaitable[ResultT]]) -> ResultT:
     """Tell a story on a client beside one replica over one member of etcd."""
 
     async def on_client(system: System) -> ResultT:

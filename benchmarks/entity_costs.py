@@ -97,7 +97,14 @@ def alternate(what: str, unit: str, measures: Mapping[str, Measure], rounds: int
             costs[name].append(measures[name]())
     (_, ours), *others = costs.items()
     return [
-        Row(what, median(ours), unit, median(theirs), name, median(map(truediv, theirs, ours)))
+        Row(
+            what,
+            median(ours),
+            unit,
+            median(theirs),
+            name,
+            median(map(truediv, theirs, ours, strict=False)),
+        )
         for name, theirs in others
     ] or [Row(what, median(ours), unit)]
 

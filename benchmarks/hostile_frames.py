@@ -260,7 +260,7 @@ async def _send(connected: trio.socket.SocketType, data: bytes) -> None:
     while data:
         try:
             data = data[await connected.send(data) :]
-        except (BrokenPipeError, ConnectionResetError):
+        except BrokenPipeError, ConnectionResetError:
             return
 
 

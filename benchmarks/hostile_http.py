@@ -212,7 +212,7 @@ class Attack:
         try:
             await stream.send_all(data)
             await stream.send_eof()
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             pass  # it has had enough
 
     async def _read(self, stream: trio.SocketStream) -> None:

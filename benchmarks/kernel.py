@@ -118,7 +118,7 @@ def simpy_sleepers(delays: Delays) -> None:
     """Do what `our_sleepers` does."""
     env = simpy.Environment()
 
-    def sleeper(mine: list[float]) -> Generator[Any, Any, None]:
+    def sleeper(mine: list[float]) -> Generator[Any, Any]:
         timeout = env.timeout
         for delay in mine:
             yield timeout(delay)

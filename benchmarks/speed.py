@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final, TypeVar
+from typing import Final
 
 import attrs
 import click
@@ -21,15 +21,13 @@ from benchmarks.cluster_life import PODS_PER_NODE
 from benchmarks.report import Report, Row, machine, show
 from benchmarks.scale import Checkout
 
-T = TypeVar("T")
-
 _HERE: Final = Path(__file__).parents[1]
 _RUN_ROUNDS: Final = 3
 #: At ``fast`` one of so many seeds is exact, so a shorter hunt would look better than it is.
 _HUNT_SEEDS: Final = 20
 
 
-def _together(*measures: Callable[[], T]) -> list[T]:
+def _together[T](*measures: Callable[[], T]) -> list[T]:
     with ThreadPoolExecutor(len(measures)) as threads:
         return list(threads.map(lambda measure: measure(), measures))
 

@@ -197,7 +197,7 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _worlds_are_closed() -> Generator[None, None, None]:
+def _worlds_are_closed() -> Generator[None]:
     """Fail the module that leaves garbage collection off, and not some later one."""
     collecting = gc.isenabled()
     yield
@@ -206,7 +206,7 @@ def _worlds_are_closed() -> Generator[None, None, None]:
 
 
 @pytest.fixture
-def faults_may_miss() -> Generator[None, None, None]:
+def faults_may_miss() -> Generator[None]:
     """Keep faults that missed, or came after a planted bug, out of a later test's report."""
     yield
     with warnings.catch_warnings(action="ignore", category=UntestedWarning):
@@ -241,7 +241,7 @@ def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
     from kactors.search import workers
     from kactors.search.workers import JobResult
 
-    def run_here(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any], None, None]:
+    def run_here(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any]]:
         results = (outcome for arguments, _size in series for outcome in function(*arguments))
         for number, result in enumerate(results):
             yield JobResult(number, result)

@@ -189,7 +189,7 @@ def _assigned(kind: type) -> dict[str, Any]:
             scope |= typing.get_type_hints(make)
         try:
             tree = ast.parse(dedent(inspect.getsource(make)))
-        except (OSError, SyntaxError):
+        except OSError, SyntaxError:
             continue  # it was generated
         for node in ast.walk(tree):
             if not isinstance(node, ast.Assign | ast.AnnAssign):

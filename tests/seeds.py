@@ -4,16 +4,15 @@ import functools
 import inspect
 import os
 from collections.abc import Callable, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 Test = Callable[..., None]
-T = TypeVar("T")
 
 #: ``default`` gives the same answer every time, and ``nightly`` explores.
 PROFILE = os.environ.get("KACTORS_TEST_PROFILE", "default")
 
 
-def usually(few: T, *, nightly: T) -> T:
+def usually[T](few: T, *, nightly: T) -> T:
     """Return `few`, or `nightly` in ``tox -e nightly``: a number of seeds, or a list of cases."""
     return nightly if PROFILE == "nightly" else few
 

@@ -97,7 +97,7 @@ class Shop:
                 head = f"HTTP/1.1 {status}\r\ncontent-length: {len(body)}\r\n\r\n"
                 writer.write(head.encode() + body)
                 await writer.drain()
-        except (ValueError, ConnectionError):
+        except ValueError, ConnectionError:
             pass  # it was no HTTP, or the customer has gone
         finally:
             writer.close()

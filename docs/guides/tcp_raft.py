@@ -56,7 +56,7 @@ class Node:
                 writer.write(json.dumps({"method": method, "term": term, **arguments}).encode())
                 writer.write_eof()
                 reply = json.loads(await reader.read())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         finally:
             if writer is not None:
@@ -68,7 +68,7 @@ class Node:
         """Answer one call."""
         try:
             request = json.loads(await reader.read())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return writer.close()
         term = request.pop("term")
         self.see(term)

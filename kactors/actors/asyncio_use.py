@@ -322,7 +322,7 @@ def _scan(top: str) -> _Package:
 def _source_files(top: str) -> Iterator[Path]:
     try:
         spec = find_spec(top)
-    except (ImportError, ValueError):
+    except ImportError, ValueError:
         return
     if spec is None:
         return

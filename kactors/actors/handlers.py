@@ -11,7 +11,7 @@ from collections.abc import Callable, Coroutine, Mapping
 from enum import Enum
 from functools import partial
 from types import MappingProxyType, SimpleNamespace, UnionType
-from typing import Any, Final, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import Any, Final, Union, get_args, get_origin, get_type_hints
 from weakref import WeakKeyDictionary
 
 from kactors.actors.errors import HandlerError
@@ -20,7 +20,6 @@ from kactors.actors.request import Request, StreamRequest
 from kactors.interpreter import classes
 from kactors.wire import EncodeError, tag_of
 
-FunctionT = TypeVar("FunctionT", bound=Callable[..., Any])
 _MARK: Final = "__kactors_handler__"
 _CHECKED: Final = "__kactors_reply_checked__"
 _collected: WeakKeyDictionary[type, Mapping[type, "Handler"]] = WeakKeyDictionary()
@@ -57,7 +56,7 @@ class Handler:
     wants_sender: bool
 
 
-def handles(function: FunctionT) -> FunctionT:
+def handles[FunctionT: Callable[..., Any]](function: FunctionT) -> FunctionT:
     """Mark a method ``(self, message[, sender])`` as taking one-way messages.
 
     The annotation of its first argument decides which messages it gets. They are handled one at a
@@ -88,7 +87,7 @@ def handles(function: FunctionT) -> FunctionT:
     return function
 
 
-def serves(function: FunctionT) -> FunctionT:
+def serves[FunctionT: Callable[..., Any]](function: FunctionT) -> FunctionT:
     """Mark a method ``(self, request[, sender]) -> answer`` as serving requests.
 
     The annotation of its first argument, a subclass of `Request`, decides which requests it gets.
@@ -126,7 +125,7 @@ def serves(function: FunctionT) -> FunctionT:
     return function
 
 
-def serves_later(function: FunctionT) -> FunctionT:
+def serves_later[FunctionT: Callable[..., Any]](function: FunctionT) -> FunctionT:
     """Mark a plain method ``(self, request, reply) -> None`` as answering requests later.
 
     The handler keeps the `kactors.actors.pending_reply.PendingReply` until the answer is known.
@@ -138,7 +137,7 @@ def serves_later(function: FunctionT) -> FunctionT:
     return function
 
 
-def streams(function: FunctionT) -> FunctionT:
+def streams[FunctionT: Callable[..., Any]](function: FunctionT) -> FunctionT:
     """Mark ``async (self, request, out)`` as serving a stream of events into ``out``.
 
     ``out`` is a `StreamWriter`, and the stream ends when the handler returns. The handler has no

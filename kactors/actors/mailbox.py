@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from enum import Enum
 from math import inf
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import attrs
 
@@ -12,8 +12,6 @@ from kactors.actors.errors import MailboxFullError
 from kactors.actors.supervision import at_least
 from kactors.interpreter import classes
 from kactors.runtime import Waiter, waiter
-
-T = TypeVar("T")
 
 
 class WhenFull(Enum):
@@ -55,7 +53,7 @@ class MailboxPolicy:
 _NOTHING: Final[deque[Any]] = deque(maxlen=0)
 
 
-class Mailbox(Generic[T]):
+class Mailbox[T]:
     """A bounded queue for one reader; when it is full, the policy applies and nothing waits.
 
     Attributes:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, MutableMapping
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from kactors.actors.errors import (
     ActorFailedError,
@@ -18,8 +18,6 @@ from kactors.wire import WireError, decode, encode
 
 if TYPE_CHECKING:
     from kactors.actors.sender import Sender
-
-AnswerT = TypeVar("AnswerT")
 
 
 class Supervised(Protocol):
@@ -51,7 +49,7 @@ class ServingLife(Protocol):
         """Make the actor fail."""
 
 
-class PendingReply(Generic[AnswerT]):
+class PendingReply[AnswerT]:
     """The handle for a deferred reply; see `kactors.actors.handlers.serves_later`.
 
     Only the first answer or refusal counts; later ones are ignored, and so is one after the actor

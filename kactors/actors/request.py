@@ -9,8 +9,6 @@ from typing import (
     Annotated,
     Any,
     Final,
-    Generic,
-    TypeVar,
     Union,
     get_args,
     get_origin,
@@ -29,11 +27,8 @@ _TAG_BYTES_MAX: Final = 80
 _SHORT_TEXT: Final = 0xA0
 """A text of under 32 bytes begins with this plus its length; a short array with less."""
 
-AnswerT = TypeVar("AnswerT")
-EventT = TypeVar("EventT")
 
-
-class Request(Generic[AnswerT]):
+class Request[AnswerT]:
     """Base of messages that ask for one answer of type ``AnswerT``.
 
     The answer may be a message or any value that can be encoded, as in ``Request[list[int]]``.
@@ -51,7 +46,7 @@ class Request(Generic[AnswerT]):
     __slots__ = ()
 
 
-class StreamRequest(Generic[EventT]):
+class StreamRequest[EventT]:
     """Base of messages that ask for a stream of events of type ``EventT``."""
 
     __slots__ = ()

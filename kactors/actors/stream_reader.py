@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
 from kactors.actors.errors import NotAliveError, StreamBrokenError
 from kactors.actors.large_messages import LARGE_LIMITS, EventPart
@@ -17,7 +17,6 @@ from kactors.wire.sharing import decode_shared
 if TYPE_CHECKING:
     from kactors.actors.stream_table import StreamTable
 
-EventT = TypeVar("EventT")
 T = TypeVar("T")
 
 _NO_EVENT: Final[Any] = object()
@@ -33,7 +32,7 @@ _EVENT, _HEARTBEAT = Kind.STREAM_EVENT, Kind.STREAM_HEARTBEAT
 _CREDIT, _RESEND = Kind.STREAM_CREDIT, Kind.STREAM_RESEND
 
 
-class StreamReader(Generic[EventT]):
+class StreamReader[EventT]:
     """The events of one stream, in order and without a gap, until its end or its breaking.
 
     Use it with ``async with``, which requests the stream, and ``async for``. Leaving the block

@@ -17,7 +17,7 @@ no message from the other side has arrived for too long. No event is ever skippe
 from __future__ import annotations
 
 from itertools import chain
-from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
 
 import attrs
 
@@ -33,7 +33,6 @@ from kactors.wire.answers import encode_answer
 if TYPE_CHECKING:
     from kactors.actors.stream_table import StreamTable
 
-EventT = TypeVar("EventT")
 
 KEPT_MAX: Final = 4096
 """The maximum number of events kept for one reader, however large a window it requests."""
@@ -90,7 +89,7 @@ class StreamKey(NamedTuple):
     id: int
 
 
-class StreamWriter(Generic[EventT]):
+class StreamWriter[EventT]:
     """The sending end of one stream, passed to the handler that serves it.
 
     Attributes:

@@ -14,13 +14,11 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar, copy_context
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kactors.actors.system_messages import SYSTEM, CycleProbe, WaitingRequest
 from kactors.runtime.sim.user_tasks import InContext
 from kactors.transport.envelope import Address, Envelope
-
-T = TypeVar("T")
 
 IN_TURN: Final = 1
 """The `Envelope.number` of a request that a turn waits for."""
@@ -40,7 +38,7 @@ def in_turn(turn: Turn, handler: Awaitable[None]) -> InContext:
     return InContext(context, handler)
 
 
-def outside_of_turn(function: Callable[..., T], *args: Any, **options: Any) -> T:
+def outside_of_turn[T](function: Callable[..., T], *args: Any, **options: Any) -> T:
     """Call a function that starts a task for which the present turn does not wait."""
     if TURN.get() is None:
         return function(*args, **options)

@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from functools import lru_cache
 from itertools import islice
 from sys import intern
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgpack
 
@@ -238,15 +238,12 @@ def _unpack(data: bytes) -> Any:
     return msgpack.unpackb(data, strict_map_key=False)
 
 
-T = TypeVar("T")
-
-
 _MOST: Final = 1024
 _ANY_NAME: Final = bytes(21)
 _TOKEN_VOLUME: Final = re.compile(b"kube-api-access-[a-z0-9]{5}")
 
 
-class Memo(Generic[T]):
+class Memo[T]:
     """A bounded cache of results that are computed from plain values.
 
     Dicts with another order of keys count as different, and so do ``1`` and ``True``; tuples count

@@ -85,6 +85,6 @@ def other_tool_advice(source: Path | bytes | str) -> str:
 def _top_keys(text: str) -> Collection[str]:
     try:
         value = json.loads(text.removeprefix("\ufeff"))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return _TOP_KEY.findall(text)
     return value if isinstance(value, dict) else ()

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Mapping
-from typing import Final, Protocol, Self, TypeVar
+from typing import Final, Protocol, Self
 
 from kactors.api.meta import labels_of, name_of, namespace_of, owner_of_controller
 from kactors.api.objects import Object, field
@@ -18,9 +18,6 @@ class _Amount(Protocol):
     def __add__(self, other: Self, /) -> Self: ...
 
     def __lt__(self, other: Self, /) -> bool: ...
-
-
-AmountT = TypeVar("AmountT", bound=_Amount)
 
 
 def amount_of(resource: str, text: str | int) -> int:
@@ -96,7 +93,9 @@ def total_quantities(pod: Object, part: str) -> Quantities:
     return total
 
 
-def _of_containers(spec: Object, of: Callable[[Object], dict[str, AmountT]]) -> dict[str, AmountT]:
+def _of_containers[AmountT: _Amount](
+    spec: Object, of: Callable[[Object], dict[str, AmountT]]
+) -> dict[str, AmountT]:
     """Return the combined requests of a pod's containers, including init containers.
 
     Init containers run one after the other, each beside the sidecars that were started before it.
@@ -165,13 +164,15 @@ def _parse_quantities(texts: Mapping[str, str]) -> Quantities:
     return {name: parse_quantity(text) for name, text in texts.items()}
 
 
-def _add(total: dict[str, AmountT], amounts: Mapping[str, AmountT]) -> None:
+def _add[AmountT: _Amount](total: dict[str, AmountT], amounts: Mapping[str, AmountT]) -> None:
     """Add amounts of resources to ``total``."""
     for name, amount in amounts.items():
         total[name] = total[name] + amount if name in total else amount
 
 
-def _raise_to_maximum(total: dict[str, AmountT], amounts: Mapping[str, AmountT]) -> None:
+def _raise_to_maximum[AmountT: _Amount](
+    total: dict[str, AmountT], amounts: Mapping[str, AmountT]
+) -> None:
     for name, amount in amounts.items():
         if name not in total or total[name] < amount:
             total[name] = amount

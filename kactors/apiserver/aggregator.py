@@ -282,7 +282,7 @@ class Aggregator:
             return before if reply.status == 304 else None
         try:
             converted = orjson.dumps(v2_to_v3(_object_in(reply)))
-        except (AttributeError, TypeError, ValueError):  # it has another structure
+        except AttributeError, TypeError, ValueError:  # it has another structure
             return None
         return Spec(
             group_version=f"{service['spec']['group']}/{service['spec']['version']}",

@@ -167,7 +167,9 @@ def agrees(action: Action, claimed: object, actual: Result) -> bool:
             if claimed.succeeded is not actual.succeeded:
                 return False
             branch = action.success if claimed.succeeded else action.failure
-            return not claimed.results or all(map(agrees, branch, claimed.results, actual.results))
+            return not claimed.results or all(
+                map(agrees, branch, claimed.results, actual.results, strict=False)
+            )
         case _:
             return claimed == actual
 
@@ -187,4 +189,4 @@ def only_reads(action: Action, result: object) -> bool:
             assert isinstance(result, TxnResult)
             branch = action.success if result.succeeded else action.failure
             answers = result.results or (None,) * len(branch)
-            return all(map(only_reads, branch, answers))
+            return all(map(only_reads, branch, answers, strict=False))

@@ -222,7 +222,7 @@ def _read_porcupine(lines: Iterator[tuple[int, str]], ignored: set[str]) -> Iter
         for record in decoded if isinstance(decoded, list) else [decoded]:
             try:
                 yield _porcupine_invocation(number, record, ignored)
-            except (KeyError, TypeError, ValueError):
+            except KeyError, TypeError, ValueError:
                 raise MalformedHistory(
                     number,
                     "an operation is incomplete or damaged",

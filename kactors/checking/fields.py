@@ -39,7 +39,7 @@ def decode(line: bytes) -> dict[str, Json]:
             f"not JSON: {error.msg.lower().removesuffix(' at')} {location}",
             "write one JSON object on each line",
         ) from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise FieldFault(
             "a number is too long, or values are nested too deeply",
             "write one operation on each line",
@@ -149,7 +149,7 @@ def value(raw: Json, name: str) -> Value | None:
         case {"base64": str(encoded), **others} if not others:
             try:
                 return base64.b64decode(encoded, validate=True)
-            except (binascii.Error, ValueError):
+            except binascii.Error, ValueError:
                 raise FieldFault(f"{name} is not base64", "encode the bytes with padding") from None
         case _:
             raise FieldFault(

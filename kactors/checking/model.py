@@ -8,7 +8,7 @@ are pure: states are hashable values, and methods have no side effects. `KeyValu
 import enum
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Sequence
-from typing import Any, Final, Generic, Literal, TypeAlias, TypeVar
+from typing import Any, Final, Literal, TypeAlias
 
 import attrs
 
@@ -42,10 +42,8 @@ class Refused(enum.Enum):
 REFUSED: Final = Refused.REFUSED
 Impossible: TypeAlias = Literal[Refused.REFUSED]
 
-StateT = TypeVar("StateT", bound=Hashable)
 
-
-class Model(ABC, Generic[StateT]):
+class Model[StateT: Hashable](ABC):
     """The specification of a sequential object; subclasses define `initial` and `step`."""
 
     @abstractmethod

@@ -5,7 +5,7 @@ Source: client-go ``tools/record/event.go``.
 
 from collections import OrderedDict, deque
 from collections.abc import Hashable
-from typing import Any, Final, Generic, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 from zlib import crc32
 
 import attrs
@@ -25,10 +25,6 @@ from kactors.runtime import Event, current_host, current_time, open_nursery, sle
 # Source: client-go ``tools/record/events_cache.go``; names and numbers are upstream's.
 
 
-KeyT = TypeVar("KeyT", bound=Hashable)
-ValueT = TypeVar("ValueT")
-
-
 CACHE_ENTRIES: Final = 4096
 AGGREGATE_EVENTS: Final = 10
 """Similar events with different messages are aggregated from this number on."""
@@ -38,7 +34,7 @@ SPAM_QPS: Final = 1 / 300
 COMBINED: Final = "(combined from similar events): "
 
 
-class _LruCache(Generic[KeyT, ValueT]):
+class _LruCache[KeyT: Hashable, ValueT]:
     """A mapping of limited size, from which the least recently used entry is removed."""
 
     def __init__(self, entries: int) -> None:
@@ -295,7 +291,7 @@ class EventRecorder:
         new = [queued for queued in events if queued.patch is None]
         try:
             refusals = await self._events.create_all([queued.event for queued in new])
-        except (ApiError, ClientError):
+        except ApiError, ClientError:
             return events
         refused = [queued for queued, refusal in zip(new, refusals, strict=True) if refusal]
         return refused + events[len(new) :]

@@ -262,7 +262,7 @@ class LeaderElector:
         sent_at = current_time()
         try:
             stored = await self._write()
-        except (ApiError, ClientError):
+        except ApiError, ClientError:
             return False
         if stored is None:
             return False
@@ -345,5 +345,5 @@ class LeaderElector:
             self._observe(await self._leases.update(lease))
         except Conflict:  # a renewal was still under way
             await self._release()
-        except (ApiError, ClientError):
+        except ApiError, ClientError:
             return

@@ -4,14 +4,13 @@ Source: client-go ``util/workqueue/default_rate_limiters.go``; names and numbers
 """
 
 from collections.abc import Hashable
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol, TypeVar
 
 import attrs
 
 from kactors.interpreter import classes
 from kactors.runtime import Random, current_time
 
-ItemT = TypeVar("ItemT", bound=Hashable)
 AnyItemT_contra = TypeVar("AnyItemT_contra", bound=Hashable, contravariant=True)
 
 
@@ -31,7 +30,7 @@ class RateLimiter(Protocol[AnyItemT_contra]):
         ...
 
 
-class ItemExponentialFailureRateLimiter(Generic[ItemT]):
+class ItemExponentialFailureRateLimiter[ItemT: Hashable]:
     """Doubles an item's pause with each of its failures.
 
     Args:
@@ -106,7 +105,7 @@ class BucketRateLimiter:
 
 
 @classes.frozen
-class MaxOfRateLimiter(Generic[ItemT]):
+class MaxOfRateLimiter[ItemT: Hashable]:
     """A rate limiter that returns the longest delay of several others."""
 
     limiters: tuple[RateLimiter[ItemT], ...]

@@ -15,7 +15,7 @@ one to stop the writes of a controller that has lost its Lease.
 """
 
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 import attrs
 
@@ -114,16 +114,13 @@ class Client:
         return await self.session.call(request, self.guard)
 
 
-ResultT = TypeVar("ResultT")
-
-
 #: The number of attempts of `retry_on_conflict`.
 TRIES_MAX: Final = 5
 #: The seconds before its second attempt. Each further pause is twice as long.
 PAUSE_FIRST: Final = 0.01
 
 
-async def retry_on_conflict(work: Callable[[], Awaitable[ResultT]]) -> ResultT:
+async def retry_on_conflict[ResultT](work: Callable[[], Awaitable[ResultT]]) -> ResultT:
     """Call ``work`` until it does not raise a conflict, up to five times; return its result.
 
     ``work`` must read the object anew each time before it writes, or the conflict will recur.

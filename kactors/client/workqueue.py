@@ -20,15 +20,12 @@ Source: client-go ``util/workqueue/queue.go``, ``delaying_queue.go``, ``rate_lim
 from collections import deque
 from collections.abc import Hashable
 from heapq import heappop, heappush
-from typing import Generic, TypeVar
 
 from kactors.client.errors import ShutDown
 from kactors.client.rate_limiter import RateLimiter
 from kactors.interpreter import classes
 from kactors.runtime import Waiter, checkpoint, current_time_ns, waiter
 from kactors.runtime.clock import NANOSECONDS
-
-ItemT = TypeVar("ItemT", bound=Hashable)
 
 
 @classes.frozen
@@ -50,7 +47,7 @@ class WorkQueueStatistics:
     retries: int
 
 
-class WorkQueue(Generic[ItemT]):
+class WorkQueue[ItemT: Hashable]:
     """A queue of items to be worked on; see the module for its guarantees.
 
     Args:

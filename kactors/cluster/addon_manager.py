@@ -85,7 +85,7 @@ class AddonManager(Actor):
                     if await ensure_exists(self._client, manifest):
                         self.created += 1
                 pause = self._config.check_seconds
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 pause = _RETRY_SECONDS
             await sleep(pause * (1.0 + 0.1 * chance.random()))
 
@@ -97,6 +97,6 @@ class AddonManager(Actor):
                 page = await nodes.list_page(limit=_NODES_LOOKED_AT)
                 if not any(map(is_starting, page.items)):
                     return
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 pass  # the apiservers start, too
             await sleep(1.0)

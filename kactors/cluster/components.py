@@ -362,7 +362,7 @@ def _size_of(pool: NodePool) -> Machine:
     """Return the machine of a pool's nodes, on whose cores their kubelets work."""
     try:
         return Machine(cores=milli_value({**DEFAULT_CAPACITY, **dict(pool.capacity)}["cpu"]) / 1000)
-    except (InvalidTopology, MalformedQuantity):  # the API server judges the capacity of a node
+    except InvalidTopology, MalformedQuantity:  # the API server judges the capacity of a node
         return Machine()
 
 

@@ -142,7 +142,7 @@ KNOBS: Final[Mapping[str, Knob]] = {
 COMPONENTS: Final = tuple(_CONFIGS)
 
 
-def configured(
+def configured[ConfigT: AttrsInstance](
     component: str,
     knobs: Mapping[str, Any],
     config: type[ConfigT],

@@ -130,7 +130,7 @@ class KubeletHttps:
             return ANONYMOUS
         try:
             status = await self._review("tokenreviews", {"token": token})
-        except (ApiError, ClientError):
+        except ApiError, ClientError:
             return None
         if not status.get("authenticated"):
             return None

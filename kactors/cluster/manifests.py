@@ -62,7 +62,7 @@ async def apply_one(client: Client, manifest: Object) -> Object:
         except NotFound:
             try:
                 return await objects.create(wanted, field_validation="Strict")
-            except (AlreadyExists, WriteOutcomeUnknown):
+            except AlreadyExists, WriteOutcomeUnknown:
                 continue  # created by another client, or by a request whose response was lost
     return await _patch_object(objects, wanted)
 

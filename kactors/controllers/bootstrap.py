@@ -135,6 +135,6 @@ class TokenCleaner(ObjectController):
         options = {"preconditions": {"uid": uid_of(secret)}}
         try:
             await self.client.resource("secrets").delete(name_of(secret), SYSTEM, options=options)
-        except (Conflict, NotFound):
+        except Conflict, NotFound:
             return None  # it is gone, or another has its name
         return None

@@ -265,7 +265,7 @@ class NamespaceController(ObjectController):
             await self.write_status("namespaces", namespace, status)
         except NotFound:
             raise
-        except (ApiError, ClientError):
+        except ApiError, ClientError:
             return
 
     async def _finalize(self, namespace: Object) -> None:
@@ -323,7 +323,7 @@ class NamespaceController(ObjectController):
             if left:
                 await _delete_all(objects, name, left)
                 left = (await objects.list(name)).items
-        except (MethodNotAllowed, NotFound):
+        except MethodNotAllowed, NotFound:
             return
         except (ApiError, ClientError) as problem:
             tally.failures.append(str(problem))
@@ -335,9 +335,9 @@ async def _delete_all(client: ResourceClient, namespace: str, objects: Iterable[
     """Delete all objects with one request, or one by one if that is not supported."""
     try:
         await client.delete_collection(namespace, options=_BACKGROUND)
-    except (MethodNotAllowed, NotFound):
+    except MethodNotAllowed, NotFound:
         for obj in objects:
             try:
                 await client.delete(name_of(obj), namespace, options=_BACKGROUND)
-            except (MethodNotAllowed, NotFound):
+            except MethodNotAllowed, NotFound:
                 continue

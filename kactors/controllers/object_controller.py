@@ -1,7 +1,7 @@
 """The base of most controllers: clock, own writes, and statuses."""
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from kactors.api.errors import Conflict, NotFound
 from kactors.api.features import enabled
@@ -199,10 +199,7 @@ async def _patch_if_present(client: ResourceClient, obj: Object, patch: Object) 
         return None
 
 
-ItemT = TypeVar("ItemT")
-
-
-async def parallelize(
+async def parallelize[ItemT](
     workers: int, items: Iterable[ItemT], work: Callable[[ItemT], Awaitable[None]]
 ) -> None:
     """Call ``work`` for each item, with at most ``workers`` concurrent calls.

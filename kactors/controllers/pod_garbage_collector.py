@@ -141,7 +141,7 @@ class PodGarbageCollector(ObjectController):
                 await self.client.resource("nodes").get(name)
             except NotFound:
                 gone.append(name)
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 continue
         return gone
 

@@ -60,7 +60,7 @@ class RootCACertPublisher(ObjectController):
             elif config_map.get("data") != data or not annotations_of(config_map).get(_ANNOTATION):
                 noted = replaced(config_map, _DESCRIPTION, "metadata", "annotations", _ANNOTATION)
                 await client.update(replaced(noted, data, "data"))
-        except (AlreadyExists, Conflict, NotFound):
+        except AlreadyExists, Conflict, NotFound:
             return None  # what was faster is seen soon
         except ApiError as problem:
             if not problem.has_cause("NamespaceTerminating"):

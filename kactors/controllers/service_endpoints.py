@@ -5,7 +5,7 @@ Source: kubernetes staging/src/k8s.io/endpointslice/utils.go, reconciler.go; pkg
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
@@ -49,10 +49,7 @@ class Endpoint:
     body: Object
 
 
-T = TypeVar("T")
-
-
-class PodMemo(Generic[T]):
+class PodMemo[T]:
     """Results for the pods of one Service, kept until the pod, its node or the Service changes.
 
     A Service is reconciled several times a second during a rollout, in which few of its pods change

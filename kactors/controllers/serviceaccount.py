@@ -45,7 +45,7 @@ class ServiceAccountController(ObjectController):
         }
         try:
             await self.client.resource("serviceaccounts").create(account)
-        except (AlreadyExists, NotFound):
+        except AlreadyExists, NotFound:
             return  # another was faster; or the namespace is gone
         except ApiError as problem:
             if not problem.has_cause("NamespaceTerminating"):

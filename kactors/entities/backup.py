@@ -142,7 +142,7 @@ def _with_new_series(row: Row, record: Record | None, now_us: int) -> Row:
     return row._replace(data=record._replace(events=events).encode())
 
 
-async def _blocks(views: Views, file: IO[bytes]) -> AsyncGenerator[tuple[bytes, _Rows], None]:
+async def _blocks(views: Views, file: IO[bytes]) -> AsyncGenerator[tuple[bytes, _Rows]]:
     """Check a file from its start, and yield the checksum and the rows of each block."""
     file.seek(0)
     if (header := file.readline(2 * len(_HEADER))) != _HEADER:

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 from itertools import islice, takewhile
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from kactors.actors.errors import text_of
 from kactors.entities.messages import TryAgain
@@ -12,13 +12,10 @@ from kactors.replication.errors import ClusterUnavailable
 from kactors.replication.wakeup import Wakeup
 from kactors.runtime import Waiter, fail_after, waiter
 
-ItemT = TypeVar("ItemT")
-ResultT = TypeVar("ResultT")
-
 _BATCH_ITEMS_MAX: Final = 256
 
 
-class Batches(Generic[ItemT, ResultT]):
+class Batches[ItemT, ResultT]:
     """Collects the items that arrive during one call of a store for the next call.
 
     Args:

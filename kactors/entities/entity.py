@@ -13,7 +13,6 @@ from typing import (
     Any,
     ClassVar,
     Final,
-    Generic,
     NamedTuple,
     TypeVar,
     get_args,
@@ -46,7 +45,7 @@ _STRICT: Final = REGISTRY.exact(strict=True)
 _SECONDS_MAX: Final = 1e12
 
 
-class Entity(Actor, Generic[StateT]):
+class Entity[StateT](Actor):
     """An actor that exists for every id, with a durable state of the type ``StateT``.
 
     Mark its handlers with `kactors.actors.serves` or `kactors.actors.handles`. They run one at a

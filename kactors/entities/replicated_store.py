@@ -139,7 +139,16 @@ class EntityTables:
         """Write rows, or change the hosts."""
         if isinstance(command, Save):
             self.check_complete()
-            return [*map(self._save, command.keys, command.versions, command.data, command.due_ms)]
+            return [
+                *map(
+                    self._save,
+                    command.keys,
+                    command.versions,
+                    command.data,
+                    command.due_ms,
+                    strict=False,
+                )
+            ]
         if isinstance(command, Remove):
             self.check_complete()
             return self._remove_rows(command.rows)

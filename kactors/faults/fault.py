@@ -6,7 +6,7 @@ it: its fields, its effect on a world, and whether it is possible in a live clus
 
 from collections import Counter
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, Self, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol, Self
 
 import attrs
 
@@ -26,9 +26,6 @@ if TYPE_CHECKING:
     from kactors.faults.injector import Injector
     from kactors.faults.points import Points
 
-FaultT = TypeVar("FaultT", bound="Fault")
-T = TypeVar("T")
-B = TypeVar("B")
 
 # -- the world, as faults see it -----------------------------------------------------------------
 
@@ -168,7 +165,7 @@ class FaultTarget(Protocol):
 # -- effects -------------------------------------------------------------------------------------
 
 
-class Effect(Generic[FaultT]):
+class Effect[FaultT: "Fault"]:
     """The effect of one fault on a world.
 
     Args:
@@ -216,7 +213,7 @@ class Effect(Generic[FaultT]):
 _NO_CHANGE = object()
 
 
-class Overlap(Generic[T, B]):
+class Overlap[T, B]:
     """The changes that several faults of one sort make to the same hosts at the same time.
 
     Args:
@@ -279,7 +276,7 @@ KIND_MODULES = tuple(
 """The modules that define kinds of faults, in the order in which these are listed."""
 
 
-def kind_of_fault(kind: type[FaultT]) -> type[FaultT]:
+def kind_of_fault[FaultT: "Fault"](kind: type[FaultT]) -> type[FaultT]:
     """Add a class to the kinds of faults that plans in text form, storms and commands know."""
     KINDS[kind.__name__] = kind
     return kind

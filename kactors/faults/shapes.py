@@ -5,14 +5,12 @@ for hunts, and a search for smaller failures for shrinking.
 """
 
 from collections.abc import Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from kactors.faults.fault import Fault
 from kactors.faults.host import Bounce
 from kactors.faults.network import Clog, Cut
 from kactors.faults.when import At, Until
-
-T = TypeVar("T")
 
 
 class Chance(Protocol):
@@ -23,7 +21,7 @@ class Chance(Protocol):
         ...
 
 
-def shuffled(chance: Chance, items: Sequence[T]) -> tuple[T, ...]:
+def shuffled[T](chance: Chance, items: Sequence[T]) -> tuple[T, ...]:
     """Return the items in random order."""
     left = list(items)
     return tuple(left.pop(chance.below(len(left))) for _ in range(len(left)))

@@ -208,7 +208,7 @@ def tag_of(payload: bytes) -> str:
     unpacker.feed(payload)
     try:
         tag = unpacker.unpack() if unpacker.read_array_header() else ""
-    except (ValueError, msgpack.UnpackException):
+    except ValueError, msgpack.UnpackException:
         return ""
     return tag if isinstance(tag, str) else ""
 

@@ -28,7 +28,7 @@ def _sorted_pairs(value: Any) -> Any:
     pairs = value.items() if isinstance(value, Mapping) else value
     try:
         return tuple(sorted((name, wanted) for name, wanted in pairs))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return value
 
 

@@ -28,7 +28,7 @@ from copy import copy as shallow_copy
 from functools import partial
 from multiprocessing.connection import Connection, wait
 from multiprocessing.reduction import ForkingPickler
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import attrs
 
@@ -38,7 +38,6 @@ from kactors.interpreter.preloading import preload
 from kactors.system import platforms
 from kactors.system.signals import uninterrupted
 
-T = TypeVar("T")
 Progress = Callable[[str], bool]
 """A callback that shows the present activity, and returns True if the work must stop."""
 
@@ -77,7 +76,7 @@ class _Pickler(ForkingPickler):
         return type(value).__new__, (type(value),), vars(value) | {"args": value.args}
 
 
-class Copy(Generic[T]):
+class Copy[T]:
     """A fork of this process that calls a function and returns its result through a pipe.
 
     Args:
@@ -151,7 +150,7 @@ class Copy(Generic[T]):
         self._process.join()
 
 
-def in_copy(function: Callable[[], T], timeout_s: float | None = None) -> T | Death:
+def in_copy[T](function: Callable[[], T], timeout_s: float | None = None) -> T | Death:
     """Call a function in a fork of this process, and return its result.
 
     Args:
@@ -165,7 +164,7 @@ def in_copy(function: Callable[[], T], timeout_s: float | None = None) -> T | De
     return Copy(function).result(timeout_s)
 
 
-def in_copy_with_progress(function: Callable[[Progress], T], progress: Progress) -> T | Death:
+def in_copy_with_progress[T](function: Callable[[Progress], T], progress: Progress) -> T | Death:
     """Call a function in a fork, and relay its progress and the interrupts of this process.
 
     The function gets a callback, each call of which is carried out by ``progress`` in this process.
@@ -281,7 +280,7 @@ def receive(pipe: Connection) -> Any:
     """
     try:
         data = pipe.recv_bytes()
-    except (EOFError, OSError):
+    except EOFError, OSError:
         raise PipeClosed from None
     result, problem = _Pickler.loads(data)
     if problem is not None:
@@ -299,7 +298,7 @@ def death_of(status: int | None) -> str:
         return f"was killed by signal {-status}"
 
 
-def in_copies(
+def in_copies[T](
     functions: Iterable[Callable[[], T]],
     processes: int,
     on_unfinished: OnUnfinished = lambda _number, _place: None,

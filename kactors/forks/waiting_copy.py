@@ -16,7 +16,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from shutil import rmtree
 from tempfile import mkdtemp
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 import attrs
 
@@ -35,11 +35,9 @@ from kactors.system.signals import uninterrupted
 
 __all__ = ["CopyServer", "WaitingCopy", "leave_copy"]
 
-T = TypeVar("T")
-
 
 @attrs.define(eq=False)
-class WaitingCopy(Generic[T]):
+class WaitingCopy[T]:
     """A forked process that waits for calls.
 
     Attributes:

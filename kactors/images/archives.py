@@ -30,7 +30,7 @@ import tarfile
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import IO, Any, Final, TypeVar
+from typing import IO, Any, Final
 
 import attrs
 
@@ -38,8 +38,6 @@ from kactors.images.errors import ImageError
 from kactors.images.image import Image
 from kactors.images.names import full_reference, invalid_reference
 from kactors.system import platforms
-
-_T = TypeVar("_T")
 
 _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128}")
 _DOCUMENT_BYTES_MAX: Final = 16 << 20
@@ -435,7 +433,7 @@ def _for_this_machine(descriptors: Any, names: tuple[str, ...]) -> list[dict[str
     return sorted(by_platform.get(_own_platform(), []), key=_variant_of)
 
 
-def _typed(value: Any, kind: type[_T], name: str) -> _T:
+def _typed[T](value: Any, kind: type[T], name: str) -> T:
     """Return a JSON value after checking its type; null gives the empty value of that type."""
     if value is None:
         return kind()

@@ -137,7 +137,7 @@ def file_capabilities(root: Path) -> Mapping[str, int] | None:
                 if os.lstat(f"{root}{folder}").st_mtime_ns != modified_ns:
                     return None
         return dict(contents["capabilities"])
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return None
 
 

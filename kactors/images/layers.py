@@ -144,7 +144,7 @@ class Unpacker:
             return
         try:
             parent = self._parent(folder)
-        except (FileExistsError, NotADirectoryError):
+        except FileExistsError, NotADirectoryError:
             if name.startswith(_DELETED):  # a file has replaced the folder with all that was in it
                 return
             raise

@@ -242,7 +242,7 @@ class ClaimedVolumes:
         name = attachment_name(source["volumeHandle"], source["driver"], self._node)
         try:
             attachment = await self._client.resource("volumeattachments").get(name)
-        except (NotFound, Forbidden):  # a node may read only the attachments that exist for it
+        except NotFound, Forbidden:  # a node may read only the attachments that exist for it
             return False
         return bool(field(attachment, "status", "attached")) and not is_being_deleted(attachment)
 

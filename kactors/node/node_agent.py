@@ -110,7 +110,7 @@ class NodeAgent:
         while not self.registered.is_set():
             try:
                 await self._register_node()
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 await sleep(pause)
                 pause = min(2 * pause, _RETRY_LONGEST)
 
@@ -142,7 +142,7 @@ class NodeAgent:
             for _ in range(_TRIES):
                 try:
                     await self._report()
-                except (ApiError, ClientError):
+                except ApiError, ClientError:
                     self._in_doubt = True
                 else:
                     break
@@ -269,7 +269,7 @@ class NodeAgent:
                 )
             except Conflict:
                 await self._ensure_lease()
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 continue
             else:
                 return True
@@ -288,7 +288,7 @@ class NodeAgent:
                     return False
                 now = format_micro_time(self._host.clock.wall_ns())
                 self._lease = await self._leases.create(self._new_lease(now))
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 pause = min(2 * pause, _RETRY_LONGEST)
                 await sleep(pause)
             else:

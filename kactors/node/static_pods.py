@@ -102,7 +102,7 @@ class StaticPods:
             pause = _RETRY_SECONDS
             try:
                 await self._sync_mirror_pods()
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 pause = 1.0
             with move_on_after(pause):
                 await self._changed.wait()

@@ -254,7 +254,7 @@ class StatusManager:
                 await self._delete(entry.pod)
         except _GIVEN_UP:
             entry.sent = version  # it is gone, or another pod has its name
-        except (ApiError, ClientError):
+        except ApiError, ClientError:
             entry.retry_at = self._next_pass
             return
         finally:

@@ -66,7 +66,7 @@ class Futures:
                 if member.leads and host == observer.etcd_leader():
                     try:
                         await member.write(AdvanceRevision(last))
-                    except (EtcdError, RequestError):
+                    except EtcdError, RequestError:
                         continue
                     return
             await sleep(_AGAIN_S)

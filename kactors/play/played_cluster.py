@@ -117,7 +117,7 @@ def _describe_payload(payload: bytes, redactor: Redactor) -> str:
     """Return the beginning of a message as text, with the values of Secrets masked."""
     try:
         return redactor.mask(repr(decode(payload)))[:_TEXT_MAX]
-    except (WireError, ValueError, TypeError):
+    except WireError, ValueError, TypeError:
         return f"{len(payload)} bytes"
 
 

@@ -115,7 +115,7 @@ def steps_of(writes: Iterable[AnsweredRequest]) -> tuple[list[Step], list[str]]:
             continue
         try:
             step = _step_for_request(done, target)
-        except (ApiError, KeyError, TypeError, ValueError):
+        except ApiError, KeyError, TypeError, ValueError:
             step = None
         if step is None:
             others.append(f"{done.at_s:.1f} s: {done.request.method} {path}")

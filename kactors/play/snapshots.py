@@ -91,7 +91,7 @@ class Worlds:
             while data := await stream.receive_some(_READ):
                 for frame in frames.feed(data):
                     await self._handle_frame(stream, frame)
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             pass
         self.snapshots = [snapshot for snapshot in self.snapshots if snapshot._stream is not stream]
         if self._current is stream:

@@ -418,7 +418,7 @@ class _World:
             return
         try:
             self._wait_as_snapshot()
-        except (ConnectionError, FileNotFoundError):
+        except ConnectionError, FileNotFoundError:
             os._exit(0)
 
     def _wait_as_snapshot(self) -> None:

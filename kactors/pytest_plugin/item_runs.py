@@ -174,7 +174,7 @@ class ItemRuns:
                 else:
                     definition, request = self._made.pop()
                     definition.finish(request)
-            except (KeyboardInterrupt, StepTooLong):
+            except KeyboardInterrupt, StepTooLong:
                 raise
             except BaseException as error:  # noqa: BLE001 - raised below
                 errors.append(error)

@@ -60,7 +60,7 @@ def _imports_of(module: ModuleType) -> Iterator[str]:
 def _name_of_project(folder: Path) -> str:
     try:
         settings = tomllib.loads((folder / "pyproject.toml").read_text("utf-8"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
     project = settings.get("project") or settings.get("tool", {}).get("poetry", {})
     return str(project.get("name", ""))

@@ -7,14 +7,11 @@ committed at that index, its own entry will certainly never be committed.
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 from kactors.interpreter import classes
 from kactors.raft.messages import Entry
 from kactors.runtime.interface import current
-
-StoreT = TypeVar("StoreT")
-ResultT = TypeVar("ResultT")
 
 
 class Proposer(Protocol):
@@ -33,7 +30,7 @@ class PendingProposal:
     proposer: Proposer
 
 
-class Applier(ABC, Generic[StoreT, ResultT]):
+class Applier[StoreT, ResultT](ABC):
     """Applies log entries in order; a subclass says what an entry does to the state.
 
     Attributes:

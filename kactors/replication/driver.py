@@ -30,7 +30,7 @@ should not lead: see `Driver.disk_hangs`.
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any, Final, Generic
+from typing import Any, Final
 
 from kactors.interpreter import classes
 from kactors.raft.configuration import ConfChange
@@ -40,8 +40,8 @@ from kactors.raft.messages import Message
 from kactors.raft.progress import ProgressState
 from kactors.raft.ready import ChunkRequest, Ready
 from kactors.raft.role import Role
-from kactors.replication.applier import Applier, PendingProposal, Proposer, ResultT, StoreT
-from kactors.replication.driver_interface import DriverCallbacks, DriverErrors, ErrorT
+from kactors.replication.applier import Applier, PendingProposal, Proposer
+from kactors.replication.driver_interface import DriverCallbacks, DriverErrors
 from kactors.replication.membership import is_active
 from kactors.replication.peer_batcher import PeerBatcher
 from kactors.replication.reads import Reader, Reads
@@ -80,7 +80,7 @@ _make_pending: Final = maker(PendingProposal)
 _make_proposal: Final = maker(_Proposal)
 
 
-class Driver(Generic[StoreT, ResultT, ErrorT]):
+class Driver[StoreT, ResultT, ErrorT: Exception]:
     """Runs the Raft core of one member; see the module's description.
 
     Attributes:
@@ -304,7 +304,7 @@ class Driver(Generic[StoreT, ResultT, ErrorT]):
         """Suppress the errors that a block gets because `close` has closed the files."""
         try:
             yield
-        except (ClosedResourceError, WalBrokenError):
+        except ClosedResourceError, WalBrokenError:
             if not self._closing:
                 raise
 

@@ -5,12 +5,10 @@ a member of etcd or a replica of a user's state machine, supplies both through t
 """
 
 from collections.abc import Callable, Sequence
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from kactors.interpreter import classes
 from kactors.raft.messages import Message
-
-ErrorT = TypeVar("ErrorT", bound=Exception)
 
 
 class DriverCallbacks(Protocol):
@@ -30,7 +28,7 @@ class DriverCallbacks(Protocol):
 
 
 @classes.frozen
-class DriverErrors(Generic[ErrorT]):
+class DriverErrors[ErrorT: Exception]:
     """The errors with which a driver refuses requests, in the terms of its state machine's clients.
 
     Attributes:

@@ -61,7 +61,7 @@ def fingerprint(machine: Any, snapshot: object, values_max: int) -> Fingerprint 
         canonicalizer.unordered = set(canonicalizer.set_sizes)
         canonicalizer.values = 0
         return Fingerprint(to_text(canonicalizer.form(snapshot)), text)
-    except (TooLargeError, RecursionError):
+    except TooLargeError, RecursionError:
         return None
 
 

@@ -11,7 +11,7 @@ format of stored logs.
 """
 
 from collections.abc import Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from kactors.interpreter import classes
 from kactors.raft.configuration import Configuration
@@ -21,8 +21,6 @@ from kactors.replication.errors import REPLACE_MEMBER, MemberFailed
 from kactors.storage.recovery import Recovery
 from kactors.storage.segment import Record
 from kactors.wire import decode, encode, evolve, maker, message
-
-T = TypeVar("T")
 
 HARD_STATE: Final = 1
 ENTRIES: Final = 2
@@ -208,7 +206,7 @@ def _append_replacing(entries: list[Entry], batch: Sequence[Entry]) -> None:
     entries.extend(batch)
 
 
-def _decode_record(payload: bytes, kind: type[T]) -> T:
+def _decode_record[T](payload: bytes, kind: type[T]) -> T:
     record = decode(payload)
     if not isinstance(record, kind):
         raise MemberFailed(

@@ -26,7 +26,7 @@ requests, by the type of their argument. It restarts an actor that raises an exc
 import errno
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from typing import Final, Generic, TypeVar, cast
+from typing import Final, cast
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import GaveUpError, leaves, text_of
@@ -88,7 +88,6 @@ from kactors.transport.envelope import Address
 from kactors.transport.errors import EndpointError
 from kactors.wire import WireError, encode, evolve
 
-MachineT = TypeVar("MachineT", bound=StateMachine)
 #: The parameters are the state, the result of an entry, and the errors that refuse a request.
 _Driver = Driver[ReplicatedState, bytes | SessionExpired, Redirect | LeadershipLost]
 
@@ -111,7 +110,7 @@ _PERMANENT_ERRNOS: Final = (
 )
 
 
-class Replica(Actor, Generic[MachineT]):
+class Replica[MachineT: StateMachine](Actor):
     """One replica of a state machine. Deploy it under the same name on each host of its group.
 
     The replica keeps its log and snapshots on its host's disk, in the directory ``replica-NAME``.

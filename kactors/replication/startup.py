@@ -262,7 +262,7 @@ class Startup:
                     group = await self._actor.request(
                         Address(host, self._actor.name), ListMembers(), timeout=_ASK_SECONDS
                     )
-                except (RequestError, Redirect):
+                except RequestError, Redirect:
                     continue
                 book.learn(self._actor.life.system, addresses_of(group))
                 for member in group.members:

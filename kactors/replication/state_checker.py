@@ -410,7 +410,7 @@ def _holds_set(machine: object) -> bool:
     canonicalizer = Canonicalizer(_VALUES_MAX)
     try:
         canonicalizer.form([machine, getattr(machine, "__dict__", None)])
-    except (TooLargeError, RecursionError):
+    except TooLargeError, RecursionError:
         return True
     return any(size > 1 for size in canonicalizer.set_sizes)
 

@@ -18,7 +18,7 @@ Layout: ``wal/`` and ``snapshots/`` in one directory, which is the disk's root f
 from abc import ABC, abstractmethod
 from bisect import bisect_right
 from collections.abc import AsyncIterable, Callable, Sequence
-from typing import Final, Generic, Protocol, Self, TypeVar
+from typing import Final, Protocol, Self, TypeVar
 
 from crc32c import crc32c
 
@@ -50,7 +50,6 @@ from kactors.storage.snapshot import SnapshotStore, SnapshotWriter
 from kactors.storage.wal import Wal
 from kactors.wire import decode, encode, evolve
 
-ContentT = TypeVar("ContentT")
 ContentT_co = TypeVar("ContentT_co", covariant=True)
 
 WAL_DIRECTORY: Final = "wal"
@@ -74,14 +73,14 @@ class SnapshotDecoder(Protocol[ContentT_co]):
 
 
 @classes.frozen
-class Installed(Generic[ContentT]):
+class Installed[ContentT]:
     """A leader's snapshot that was written and loaded."""
 
     snapshot: SnapshotMetadata
     store: ContentT
 
 
-class ReplicaStorage(ABC, Generic[ContentT]):
+class ReplicaStorage[ContentT](ABC):
     """The log and the snapshots of one member; created by `open`.
 
     A subclass says how the snapshots of its state machine are decoded.
@@ -416,12 +415,12 @@ class ReplicaStorage(ABC, Generic[ContentT]):
         try:
             async with await self._snapshots.open_snapshot(index) as reader:
                 return await reader.read(offset, size_bytes)
-        except (SnapshotMissingError, SnapshotCorruptError):
+        except SnapshotMissingError, SnapshotCorruptError:
             self.unreadable_index = max(self.unreadable_index, index)
             return None
 
 
-class _Incoming(Generic[ContentT]):
+class _Incoming[ContentT]:
     """A snapshot that is being received from the leader; it is written and parsed at once."""
 
     def __init__(
@@ -439,7 +438,7 @@ class _Incoming(Generic[ContentT]):
         await self.writer.write(data)
 
 
-async def _newest(
+async def _newest[ContentT](
     disk: Disk,
     snapshots: SnapshotStore,
     log: MemoryLog,

@@ -7,7 +7,7 @@ Tasks that wait to send or receive are served in order of arrival. The implement
 import math
 from abc import ABC, abstractmethod
 from collections import OrderedDict, deque
-from typing import Generic, Self, TypeVar
+from typing import Self, TypeVar
 
 from kactors.interpreter import classes
 from kactors.runtime.errors import (
@@ -53,7 +53,7 @@ class ChannelStatistics:
     peak_buffer_used: int
 
 
-class _Channel(Generic[T]):
+class _Channel[T]:
     """The state that both ends of a channel share."""
 
     __slots__ = ("capacity", "items", "peak", "receive_ends", "receivers", "send_ends", "senders")
@@ -80,7 +80,7 @@ class _Channel(Generic[T]):
         )
 
 
-class _End(ABC, Generic[T]):
+class _End[T](ABC):
     """One end of a channel; ``with`` and ``async with`` close it."""
 
     __slots__ = ("_channel", "_closed")

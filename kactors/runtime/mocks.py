@@ -92,7 +92,9 @@ def _set_aside(owners: list[Any], at_end: ExitStack) -> None:
 def _changed(owner: Any) -> Iterator[tuple[str, Any]]:
     """Yield what has been replaced or deleted in a module or a class, except for its variables."""
     originals, present = _originals[owner], vars(owner).copy()
-    if len(present) == len(originals) and all(map(is_, present.values(), originals.values())):
+    if len(present) == len(originals) and all(
+        map(is_, present.values(), originals.values(), strict=False)
+    ):
         return
     for name in originals | present:
         if (value := present.get(name, _ABSENT)) is not (original := originals.get(name, _ABSENT)):

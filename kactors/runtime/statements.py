@@ -83,7 +83,7 @@ def _find(source: str, line: int) -> tuple[str, ast.AST] | None:
     """Return the shape of the innermost statement at a line, and its node; None without source."""
     try:
         statements = list(_statements(ast.parse(source), ()))
-    except (SyntaxError, ValueError):  # the file was edited after its import
+    except SyntaxError, ValueError:  # the file was edited after its import
         return None
     around = [
         entry for entry in statements if entry[1].lineno <= line <= (entry[1].end_lineno or 0)

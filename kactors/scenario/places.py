@@ -162,7 +162,7 @@ def _line_by_name(lines: Mapping[Keys, int], path: Keys) -> int | None:
 def _shared_end(keys: Keys, path: Keys) -> int:
     """Return the number of equal keys at the end of two paths, ignoring annotations' prefixes."""
     names = ([str(key).rpartition("/")[2] for key in reversed(one)] for one in (keys, path))
-    return len([*takewhile(bool, map(eq, *names))])
+    return len([*takewhile(bool, map(eq, *names, strict=False))])
 
 
 def _in_manifest(definition: Definition) -> Definition:

@@ -124,7 +124,7 @@ def _load_tuple(loads: Iterable[Load]) -> tuple[Load, ...]:
 def _seed_pairs(pairs: Iterable[Iterable[int]]) -> tuple[tuple[int, int], ...]:
     try:
         return tuple((int(at_s), int(seed)) for at_s, seed in pairs)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise InvalidScenario(
             f"later_seeds is {pairs!r}: give pairs of a second and a seed, such as ((12, 7),)"
         ) from None

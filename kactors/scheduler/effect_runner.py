@@ -119,7 +119,7 @@ class EffectRunner:
                         spared.remove(effect.pod)
                 elif not (isinstance(effect, RecordEvent) and effect.pod in spared):
                     await self._run(effect)
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 failed.append(effect)
         return failed
 
@@ -273,7 +273,7 @@ class EffectRunner:
                 if bound:
                     sometimes(_FOUND_OUT)
                     return
-            except (NotFound, ShutDown):
+            except NotFound, ShutDown:
                 raise  # not for NotLeading: after a pause, the term may go on
             except (ApiError, ClientError) as problem:
                 if not unknown:
@@ -295,7 +295,7 @@ class EffectRunner:
             stored = await self._pods.get(pod.name, pod.namespace)
         except NotFound:
             return False
-        except (ApiError, ClientError):
+        except ApiError, ClientError:
             return None
         known: tuple[str, str] = (stored["metadata"]["uid"], stored["spec"].get("nodeName") or "")
         return known == (pod.uid, effect.node)

@@ -5,13 +5,12 @@ without checking all others.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from kactors.api.labels import LabelSelector
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
 
-T = TypeVar("T")
 Pair = tuple[str, str]
 #: A namespace, perhaps with a label.
 Key = tuple[str, ...]
@@ -80,7 +79,7 @@ def _index_keys(pod: PodInfo) -> Iterator[Key]:
         yield namespace, key, value
 
 
-class SelectorIndex(Generic[T]):
+class SelectorIndex[T]:
     """An index of items with selectors, by the labels that these require."""
 
     #: Up to this number of items, a scan is faster than a lookup.

@@ -271,7 +271,7 @@ class Scheduler(Actor):
                     self.core.node_changed(old, new, now_ns)
                 case _:
                     self.core.object_changed(kind, old, new, now_ns)
-        except (MalformedSelector, MalformedQuantity):
+        except MalformedSelector, MalformedQuantity:
             # The apiserver's validation should never have let it in; it is as if it were not there.
             self._tally.unreadable += 1
         if len(self.core.cache.changes) > STANDBY_CHANGES_MAX and not self.leading:
@@ -470,7 +470,7 @@ class Scheduler(Actor):
         try:
             with scope:
                 await self._runner.bind(binding.effects[: binding.pre_bind_count], slots)
-        except (ApiError, ClientError, NotReady):
+        except ApiError, ClientError, NotReady:
             if not scope.cancel_called:
                 raise
         finally:

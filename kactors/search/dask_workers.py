@@ -78,7 +78,7 @@ class DaskWorkers:
         function: Callable[..., Iterable[Any]],
         series: Iterable[tuple[tuple[Any, ...], int]],
         preload: Sequence[str],
-    ) -> Generator[tuple[int, int, Any], None, None]:
+    ) -> Generator[tuple[int, int, Any]]:
         """Yield ``(first job, number, outcomes)`` for each finished series; see `workers`.
 
         The outcomes are those of `kactors.search.workers.run_series`, numbered from 0, or a
@@ -252,7 +252,7 @@ def _files_of(arguments: tuple[Any, ...], files: _Files | None = None) -> _Files
 def _imported_modules(source: bytes) -> Iterator[str]:
     try:
         tree = ast.parse(source)
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return  # the worker reports it
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):

@@ -7,17 +7,15 @@ half if most items are irrelevant.
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final, TypeVar
 
 #: Runs of a scenario that one shrinking may take, unless the user gives another number.
 RUNS_MAX: Final = 100
 
 T = TypeVar("T")
-CaseT = TypeVar("CaseT")
-FoundT = TypeVar("FoundT")
 
 
-def ddmin(items: Sequence[T], fails: Callable[[tuple[T, ...]], bool]) -> tuple[T, ...]:
+def ddmin[T](items: Sequence[T], fails: Callable[[tuple[T, ...]], bool]) -> tuple[T, ...]:
     """Return a failing subsequence of ``items`` from which no single item can be removed.
 
     Args:
@@ -44,7 +42,7 @@ def ddmin(items: Sequence[T], fails: Callable[[tuple[T, ...]], bool]) -> tuple[T
         size = max(1, size // 2)
 
 
-class Search(Generic[CaseT, FoundT]):
+class Search[CaseT, FoundT]:
     """Reduces a failing case with a limited number of runs.
 
     Args:

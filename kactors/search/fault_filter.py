@@ -2,19 +2,19 @@
 
 from collections.abc import Collection, Iterator, Sequence
 from copy import copy
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kactors.faults.fault import Fault
 from kactors.faults.names import choose_faults, name_of
 from kactors.search.subject import Subject
 
-SubjectT = TypeVar("SubjectT", bound=Subject[Any, Any])
-
 #: The number of schedules from which a subject's kinds of faults are learned.
 _SAMPLE: Final = 200
 
 
-def with_only_faults(subject: SubjectT, names: Sequence[str]) -> SubjectT:
+def with_only_faults[SubjectT: Subject[Any, Any]](
+    subject: SubjectT, names: Sequence[str]
+) -> SubjectT:
     """Return a copy of a subject whose schedules have no other faults than those of the names.
 
     Raises:

@@ -9,7 +9,7 @@ import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import attrs
 import cattrs
@@ -20,8 +20,6 @@ from kactors.console.safe_output import append_line, warns_unwritten
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.search.inputs import COMMAND, Digests
-
-T = TypeVar("T")
 
 _Key = tuple[str, int]
 #: The prefix of each line.
@@ -35,7 +33,7 @@ class JournalError(KactorsError):
     """A file is not a journal; it is left unchanged."""
 
 
-class Journal(Generic[T]):
+class Journal[T]:
     """Finished runs, by the arguments of their group and their number.
 
     Args:

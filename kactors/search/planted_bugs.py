@@ -2,16 +2,13 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 import attrs
 
 from kactors.search.campaign import Campaign
 from kactors.search.run_summary import Run
 from kactors.search.runner import Group, Runner
-
-T = TypeVar("T")
-RowT = TypeVar("RowT")
 
 #: Results of each hunt: after the search, and after shrinking.
 _RESULTS: Final = 2
@@ -50,7 +47,7 @@ class Column:
 
 
 @attrs.define(kw_only=True)
-class BugHunt(Generic[T, RowT]):
+class BugHunt[T, RowT]:
     """The hunts for some bugs, and the form of their results.
 
     Attributes:

@@ -64,7 +64,7 @@ class SavedFailure:
         """Return the failure in a file; None if it has something else, such as a scenario."""
         try:
             fields = json.loads(path.read_bytes())
-        except (OSError, ValueError, RecursionError):
+        except OSError, ValueError, RecursionError:
             return None
         if not isinstance(fields, dict) or "apiVersion" in fields:  # a scenario or a manifest
             return None

@@ -26,7 +26,7 @@ from math import inf
 from pathlib import Path
 from threading import active_count  # noqa: TID251 - the threads of the command, outside of all runs
 from time import monotonic  # noqa: TID251 - how long a search takes, which no run sees
-from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 import attrs
 
@@ -428,7 +428,7 @@ class _PendingRun(NamedTuple):
     number: int
 
 
-class _Runs(Generic[T]):
+class _Runs[T]:
     """The bookkeeping of one call of `Runner.make_runs`, which also describes the arguments.
 
     `series` hands out the runs, and `take` receives their results. Workers finish in any order, so

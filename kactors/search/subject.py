@@ -24,7 +24,7 @@ import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import Any, Generic, Protocol, Self, TypeAlias, TypeVar
+from typing import Any, Protocol, Self, TypeAlias, TypeVar
 
 import attrs
 
@@ -64,8 +64,6 @@ class SubjectOutcome(Protocol):
         """The violated property with details; None if the run passed."""
 
 
-OutcomeT = TypeVar("OutcomeT", bound=SubjectOutcome)
-HuntT = TypeVar("HuntT", bound="Hunt[Any]")
 #: A function that takes a schedule. It returns a list of items that can be removed from it, such as
 #: its faults, and a function that builds the schedule with only some of these items.
 Parts: TypeAlias = Callable[
@@ -75,7 +73,7 @@ Parts: TypeAlias = Callable[
 Simpler: TypeAlias = Callable[[ScheduleT], Iterable[ScheduleT]]
 
 
-class Subject(ABC, Generic[ScheduleT, OutcomeT]):
+class Subject[ScheduleT: Hashable, OutcomeT: SubjectOutcome](ABC):
     """A system under test.
 
     Attributes:
@@ -261,7 +259,7 @@ def milder(name: str) -> Simpler[Any]:
 
 
 @classes.define
-class Hunt(Generic[OutcomeT]):
+class Hunt[OutcomeT: SubjectOutcome]:
     """The totals of a hunt.
 
     A subclass adds a field for each counter that it sums up, named as in the outcomes.
@@ -309,7 +307,7 @@ def plus(first: Any, other: Any) -> Any:
     return first + other
 
 
-def explore(
+def explore[ScheduleT: Hashable, OutcomeT: SubjectOutcome, HuntT: "Hunt[Any]"](
     subject: Subject[ScheduleT, OutcomeT], seed: int, numbers: Iterable[int], result: HuntT
 ) -> HuntT:
     """Run schedules until one violates a property; return the totals of all runs.
@@ -327,7 +325,7 @@ def explore(
     return result
 
 
-def shrink_schedule(
+def shrink_schedule[ScheduleT: Hashable, OutcomeT: SubjectOutcome](
     subject: Subject[ScheduleT, OutcomeT],
     outcome: OutcomeT,
     *,
@@ -406,7 +404,7 @@ def shrink_schedule(
                 search.drop(*parts(search.best))
             for simpler in subject.simpler:
                 search.descend(simpler)
-    except (KeyboardInterrupt, EndlessLoop):
+    except KeyboardInterrupt, EndlessLoop:
         if interrupted is None:
             raise
         interrupted()

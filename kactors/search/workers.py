@@ -11,7 +11,7 @@ from functools import partial
 from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
 from multiprocessing.util import register_after_fork
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import attrs
 
@@ -24,11 +24,9 @@ if TYPE_CHECKING:
     from kactors.forks.forked_process import Death
     from kactors.forks.stack_probe import OnUnfinished, StackProbe
 
-T = TypeVar("T")
-
 
 @attrs.frozen
-class JobResult(Generic[T]):
+class JobResult[T]:
     """The result of one job.
 
     Attributes:
@@ -54,14 +52,14 @@ class _Worker:
     numbers: range
 
 
-def run_series(
+def run_series[T](
     function: Callable[..., Iterable[T | Death]],
     series: Iterable[tuple[tuple[Any, ...], int]],
     processes: Workers,
     preload: Sequence[str] = (),
     on_unfinished: OnUnfinished = lambda _number, _place: None,
     forks: bool = False,
-) -> Generator[JobResult[T], None, None]:
+) -> Generator[JobResult[T]]:
     """Run series of jobs, each series in a process of its own; yield each result when it is known.
 
     If a process dies, its remaining jobs fail as well. When the caller stops asking (closes the
@@ -138,7 +136,7 @@ def _ensure_fork_server(preload: Sequence[str]) -> None:
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
-def _run_on_remote_workers(
+def _run_on_remote_workers[T](
     function: Callable[..., Iterable[T | Death]],
     series: Iterable[tuple[tuple[Any, ...], int]],
     workers: DaskWorkers,

@@ -278,7 +278,7 @@ class LiveFile:
                 self._close_when_idle()
 
 
-async def _in_thread(function: Callable[[], T]) -> T:
+async def _in_thread[T](function: Callable[[], T]) -> T:
     return await current_backend().run_in_thread(function)
 
 

@@ -4,16 +4,16 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing
 from functools import partial
 from pathlib import Path
-from typing import IO, TypeVar
+from typing import IO
 
 from kactors.console.safe_output import PRIVATE, StagedFile
 from kactors.runtime.live.backend import current_backend
 from kactors.storage.live_disk import sync_directory
 
-ResultT = TypeVar("ResultT")
 
-
-async def unblocked(function: Callable[..., ResultT], *args: object, is_simulated: bool) -> ResultT:
+async def unblocked[ResultT](
+    function: Callable[..., ResultT], *args: object, is_simulated: bool
+) -> ResultT:
     """Call a function that waits for the disk; a thread would make a simulation unrepeatable."""
     if is_simulated:
         return function(*args)

@@ -244,7 +244,7 @@ def process_state(pid: int) -> ProcessState | None:
             process = psutil.Process(pid)
             times = process.cpu_times()
             return ProcessState(process.ppid(), os.getsid(pid), False, times.user + times.system, 0)
-        except (psutil.Error, OSError, ValueError):
+        except psutil.Error, OSError, ValueError:
             return None
     try:
         text = (_PROC / str(pid) / "stat").read_text(encoding="latin-1")

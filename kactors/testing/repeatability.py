@@ -165,7 +165,7 @@ def _explain(first: list[Step], other: list[Step]) -> list[str]:
 
 def _both(here: str, there: str) -> str:
     """Return two texts, shortened around their first difference."""
-    common = sum(takewhile(bool, map(str.__eq__, here, there)))
+    common = sum(takewhile(bool, map(str.__eq__, here, there, strict=False)))
     start = max(0, common - _SHOWN_MAX // 2)
     return " against ".join(
         f"{'...' if start else ''}{text[start : start + _SHOWN_MAX]}" for text in (here, there)

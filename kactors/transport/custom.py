@@ -187,7 +187,7 @@ class BaseTransport(ABC):
         try:
             self.__decoder.feed(bytes(memoryview(data)))
             envelope = self.__decoder.next_frame()
-        except (ConnectionEnded, TypeError):
+        except ConnectionEnded, TypeError:
             envelope = None
         if not isinstance(envelope, Envelope) or self.__decoder.held_bytes:
             self.__decoder = FrameDecoder()

@@ -7,16 +7,14 @@ Python allows that if both classes have the same memory layout.
 """
 
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic
 
 import attrs
 
 from kactors.wire.source import Source
 
-T = TypeVar("T")
 
-
-def maker(cls: type[T]) -> Callable[..., T]:
+def maker[T](cls: type[T]) -> Callable[..., T]:
     """Return a function that creates objects of a class faster than its constructor.
 
     It takes the values of all fields by position, without defaults. This is for code that creates

@@ -128,7 +128,7 @@ def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E
     return declare_error
 
 
-def evolve(message: T, /, **changes: Any) -> T:
+def evolve[T](message: T, /, **changes: Any) -> T:
     """Return a copy of a message with some fields changed.
 
     It is equivalent to `dataclasses.replace`.

@@ -15,7 +15,7 @@ bytearray is never shared.
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import lru_cache
-from typing import Final, TypeVar
+from typing import Final
 
 from kactors.wire.answers import PLAIN_ANSWER, decode_plain_answer
 from kactors.wire.layout import inner_layouts
@@ -23,8 +23,6 @@ from kactors.wire.limits import DEFAULT_LIMITS, Limits
 from kactors.wire.registry import REGISTRY
 from kactors.wire.shapes import Extended, Message, Sequence, Struct, parts_of
 from kactors.wire.tables import Memo
-
-T = TypeVar("T")
 
 _LEAST_BYTES: Final = 128
 _MOST_BYTES: Final = 8192
@@ -48,7 +46,7 @@ def _first_equal_bytes(data: bytes) -> bytes:
 
 
 @lru_cache(maxsize=_REMEMBERED, typed=True)
-def first_equal(value: T) -> T:
+def first_equal[T](value: T) -> T:
     """Return an object equal to the immutable ``value``, usually the same one for all callers.
 
     This is for tuples that each member of a store, or each replica that follows it, creates

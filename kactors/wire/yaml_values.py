@@ -166,7 +166,7 @@ class _GoParser(yaml.reader.Reader, yaml.scanner.Scanner, yaml.parser.Parser):
         """Scan a quoted scalar, whose escapes PyYAML passes to `chr` unchecked."""
         try:
             return super().scan_flow_scalar(style)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             problem = "found invalid Unicode character escape code"
             raise yaml.MarkedYAMLError(problem=problem, problem_mark=self.get_mark()) from None
 

@@ -75,7 +75,7 @@ async def write(api: Api, writer: int, load: Load, tally: Tally) -> None:
             with move_on_after(_PATIENCE_SECONDS) as patience:
                 await _until_done(replica, tag, chance, tally)
             (tally.unknown if patience.cancelled_caught else tally.done).append(tag)
-        except (ApiError, RequestError):
+        except ApiError, RequestError:
             tally.unknown.append(tag)
         await sleep(load.pause * chance.random())
 
@@ -84,12 +84,12 @@ async def _until_done(api: Api, tag: tuple[str, str, str], chance: Random, tally
     while True:
         try:
             found = await api.get("configmaps", "default", tag[0])
-        except (ApiError, RequestError):
+        except ApiError, RequestError:
             await sleep(0.1)  # nothing was written: ask again
             continue
         try:
             return await _count_on(api, found, tag, by_patch=chance.chance(0.3))
-        except (Conflict, Invalid):
+        except Conflict, Invalid:
             tally.conflicts += 1
         except ServiceUnavailable:
             pass  # certainly not done
@@ -164,7 +164,7 @@ class Watching:
                 self._refusals += 1
                 if self._refusals >= len(self._api.replicas):
                     await self._list(api)
-            except (ApiError, RequestError):
+            except ApiError, RequestError:
                 await sleep(0.2)
 
     async def _watch(self, api: Api) -> None:
@@ -177,7 +177,7 @@ class Watching:
     async def _list(self, api: Api) -> None:
         try:
             answer = await api.ask("list", "configmaps", "default")
-        except (ApiError, RequestError):
+        except ApiError, RequestError:
             return
         for obj in items(answer):
             if int(obj["metadata"]["resourceVersion"]) > self._after:

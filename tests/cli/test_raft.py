@@ -195,7 +195,7 @@ def test_an_interrupted_hunt_reports_what_it_has(
     """Ctrl-C leaves the sums of what was run; an incomplete hunt is inconclusive."""
     file = tmp_path / "hunt.json"
 
-    def interrupted(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any], None, None]:
+    def interrupted(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any]]:
         arguments, _size = next(series)
         for number, result in enumerate(islice(function(*arguments), 3)):
             yield JobResult(number, result)
@@ -312,7 +312,7 @@ def test_other_sizes_are_refused(members: str) -> None:
 def test_a_worker_that_is_killed_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     """The work of that worker is lost and must be run again; the rest counts."""
 
-    def some_die(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any], None, None]:
+    def some_die(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any]]:
         numbers = count()
         for arguments, _size in series:
             for place in arguments[-1]:

@@ -1,7 +1,6 @@
 """Requests over replicas that answer, refuse, keep silent and come back."""
 
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 import pytest
 
@@ -30,10 +29,8 @@ from kactors.runtime import current_time, open_nursery, sleep
 from tests.client.fake import FakeApiServer, FakeCluster
 from tests.client.objects import config_map, pod
 
-ResultT = TypeVar("ResultT")
 
-
-def run(
+def run[ResultT](
     cluster: FakeCluster, work: Callable[[Client], Awaitable[ResultT]], page_size: int = 500
 ) -> ResultT:
     """Do something as a client."""

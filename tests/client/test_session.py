@@ -1,7 +1,7 @@
 """Company of requests: probes of suspect replicas, and second copies of reads."""
 
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -16,10 +16,8 @@ from kactors.runtime import current_time, move_on_after, open_nursery, sleep
 from tests.client.fake import FakeApiServer, FakeCluster
 from tests.client.objects import pod
 
-ResultT = TypeVar("ResultT")
 
-
-def run(
+def run[ResultT](
     cluster: FakeCluster, work: Callable[[Client], Awaitable[ResultT]], **settings: Any
 ) -> ResultT:
     """Do something as a client."""

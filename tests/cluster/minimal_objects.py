@@ -155,7 +155,7 @@ def _value_at(value: Any, path: Path) -> Any:
     for key in path:
         try:
             value = value[key]
-        except (LookupError, TypeError):
+        except LookupError, TypeError:
             return None
     return value
 

@@ -74,7 +74,7 @@ class RealPlane:
             try:
                 await client.resource("namespaces").get("default")
                 break
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 await sleep(0.5)
         node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}}
         await client.resource("nodes").create(node)
@@ -85,7 +85,7 @@ class RealPlane:
         for pod in (await pods.list()).items:
             try:
                 await self.serve(client, pod)
-            except (Conflict, NotFound):
+            except Conflict, NotFound:
                 continue
 
     async def serve(self, client: Client, pod: Object) -> None:

@@ -38,7 +38,7 @@ def unwrap(sock):
     """End TLS; after a failed write, OpenSSL reports whichever error number was left over."""
     try:
         sock.unwrap()
-    except (TimeoutError, ssl.SSLWantReadError):
+    except TimeoutError, ssl.SSLWantReadError:
         raise
     except OSError:
         return "fails"

@@ -194,7 +194,7 @@ async def _insist(work: Callable[[], Awaitable[object]]) -> object:
         while True:
             try:
                 return await work()
-            except (LearnerNotReady, ClusterUnavailable, EtcdError):
+            except LearnerNotReady, ClusterUnavailable, EtcdError:
                 await trio.sleep(0.3)
 
 

@@ -171,7 +171,7 @@ class Processes:
                             status = await client.status(Address(name, "etcd"))
                             if status.leader == status.header.member_id:
                                 return name
-                    except (RequestError, EtcdError):
+                    except RequestError, EtcdError:
                         pass
                 await trio.sleep(0.02)
         logs = "\n".join(self.log(name) for name in self.names)

@@ -45,7 +45,7 @@ class Pulse:
         while True:
             try:
                 await client.put(b"pulse", b"%d" % self.acknowledged)
-            except (EtcdError, OutcomeUnknown, ClusterUnavailable):
+            except EtcdError, OutcomeUnknown, ClusterUnavailable:
                 continue
             self.acknowledged += 1
             now = time.monotonic()
@@ -59,7 +59,7 @@ async def insist(client: EtcdClient, key: bytes) -> None:
     while True:
         try:
             await client.put(key, VALUE)
-        except (EtcdError, OutcomeUnknown, ClusterUnavailable):
+        except EtcdError, OutcomeUnknown, ClusterUnavailable:
             continue
         return
 
@@ -107,7 +107,7 @@ def test_large_data_in_live_members() -> None:
                         try:
                             await client.member_promote(added.member.id)
                             break
-                        except (LearnerNotReady, ClusterUnavailable, EtcdError):
+                        except LearnerNotReady, ClusterUnavailable, EtcdError:
                             await trio.sleep(0.2)
                 began = time.monotonic()
                 assert len((await client.range(Range(*ALL))).kvs) == MB

@@ -141,7 +141,7 @@ async def replace(processes: Processes, client: EtcdClient, leader: str) -> None
             try:
                 await client.member_promote(added.member.id)
                 break
-            except (LearnerNotReady, ClusterUnavailable):
+            except LearnerNotReady, ClusterUnavailable:
                 await trio.sleep(0.1)
 
 

@@ -81,7 +81,7 @@ async def put_and_get(client: EtcdClient, number: int, steps: int) -> None:
                 await client.delete(key)
             else:
                 await client.put(key, b"%d-%d" % (number, step))
-        except (EtcdError, OutcomeUnknown, ClusterUnavailable):
+        except EtcdError, OutcomeUnknown, ClusterUnavailable:
             pass  # the history has it
         await sleep(0.2)
 
@@ -152,7 +152,7 @@ def test_acknowledged_puts_survive_everybody_losing_power(disk_latency: DiskLate
             key, value = b"key-%d" % number, b"value-%d" % number
             try:
                 await client.put(key, value)
-            except (OutcomeUnknown, ClusterUnavailable):
+            except OutcomeUnknown, ClusterUnavailable:
                 continue
             acknowledged[key] = value
 
@@ -181,7 +181,7 @@ def test_a_leader_whose_disk_hangs_hands_over(disk_latency: DiskLatency) -> None
         for number in range(20):
             try:
                 await client.put(b"key", b"%d" % number)
-            except (OutcomeUnknown, ClusterUnavailable):
+            except OutcomeUnknown, ClusterUnavailable:
                 continue
             done += 1
             await sleep(0.1)

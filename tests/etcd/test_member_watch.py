@@ -63,7 +63,7 @@ async def write(client: EtcdClient, count: int) -> None:
                 await client.txn(Txn(success=both))
             else:
                 await client.put(key, b"%d" % number)
-        except (OutcomeUnknown, ClusterUnavailable):
+        except OutcomeUnknown, ClusterUnavailable:
             pass
         await sleep(0.1)
 

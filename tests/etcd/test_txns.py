@@ -79,7 +79,7 @@ def test_what_was_acknowledged_is_there_when_leaders_crash() -> None:
             keys = [b"%d/%d" % (number, part) for part in range(4)]
             try:
                 answers = await client.txns([creation(key, b"x") for key in keys])
-            except (ClusterUnavailable, OutcomeUnknown):
+            except ClusterUnavailable, OutcomeUnknown:
                 continue
             assert all(answer.succeeded for answer in answers)
             acknowledged.extend(keys)

@@ -74,6 +74,6 @@ def _runs(pid: int) -> bool:
     """Tell whether a process has not ended; a child of another worker may be a zombie."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
     return stat.rpartition(")")[2].split()[0] != "Z"

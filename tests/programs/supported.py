@@ -57,7 +57,7 @@ async def with_aiohttp() -> None:
             try:
                 async with session.post("http://a/", data=form) as response:
                     await response.read()
-            except (TimeoutError, aiohttp.ClientError):
+            except TimeoutError, aiohttp.ClientError:
                 await asyncio.sleep(random.random())
 
         for _ in range(10):

@@ -30,7 +30,7 @@ def parameters(function):
     """Return the parameters; None for those functions in C that do not tell."""
     try:
         return list(inspect.signature(function).parameters.values())
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
 
 

@@ -43,7 +43,7 @@ def failures():
         async def main():
             try:
                 await asyncio.wait_for(call(), 6.0)
-            except (OSError, TimeoutError):
+            except OSError, TimeoutError:
                 await asyncio.Event().wait()
 
         if objects:

@@ -8,23 +8,21 @@ import time  # noqa: TID251 - waits for another real process
 from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from kactors.forks.forked_process import Death, in_copy
 from kactors.search.dask_workers import Workers
 from kactors.search.workers import JobResult, run_series
 
-T = TypeVar("T")
 
-
-def run_jobs(
+def run_jobs[T](
     function: Callable[..., T], jobs: Sequence[tuple[Any, ...]], processes: Workers
-) -> Generator[JobResult[T], None, None]:
+) -> Generator[JobResult[T]]:
     """Run each job in a process of its own."""
     yield from run_series(_alone, [((function, job), 1) for job in jobs], processes)
 
 
-def _alone(function: Callable[..., T], arguments: tuple[Any, ...]) -> tuple[T]:
+def _alone[T](function: Callable[..., T], arguments: tuple[Any, ...]) -> tuple[T]:
     return (function(*arguments),)
 
 

@@ -2,11 +2,9 @@
 
 from collections.abc import Coroutine, Generator
 from contextlib import contextmanager, nullcontext
-from typing import Any, TypeVar
+from typing import Any
 
 from kactors.runtime.interface import current
-
-T = TypeVar("T")
 
 
 class Immediate:
@@ -28,7 +26,7 @@ def immediate() -> Generator[None]:
         current.use(before)
 
 
-def drive(coroutine: Coroutine[Any, Any, T]) -> T:
+def drive[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that never suspends to its end; return its value."""
     try:
         coroutine.send(None)

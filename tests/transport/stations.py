@@ -14,7 +14,6 @@ import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import ExitStack, asynccontextmanager, closing, suppress
 from pathlib import Path
-from typing import ParamSpec
 
 import attrs
 import pytest
@@ -36,8 +35,6 @@ from kactors.transport.tls import TlsConfig, empty_contexts
 from kactors.transport.unix import UnixTransport, socket_path
 from tests.loops import both_loops, chosen, run_chosen
 
-P = ParamSpec("P")
-
 KINDS = ("unix", "tcp", "tls")
 PATIENCE_SECONDS = 20.0
 
@@ -45,7 +42,7 @@ QUICK = StreamOptions(backoff_seconds=0.002, backoff_seconds_max=0.02)
 """Dials again without much ado; the other times are long enough for a busy machine."""
 
 
-def on_both_loops(test: Callable[P, Awaitable[None]]) -> Callable[P, None]:
+def on_both_loops[**P](test: Callable[P, Awaitable[None]]) -> Callable[P, None]:
     """Run an async test on trio and on asyncio, and fail it when it hangs."""
 
     @both_loops

@@ -148,7 +148,7 @@ def test_limits_that_are_too_wide_for_python_or_msgpack_still_end_in_too_deep(de
     ):
         try:
             go()
-        except (TooDeep, Malformed):
+        except TooDeep, Malformed:
             refused += 1
     assert refused == 6 or depth < 1000
 

@@ -121,7 +121,7 @@ def _is_plain(value: Any, depth: int) -> bool:
 
     try:
         checked_plain(fail, "a value", value, depth)
-    except (ValueError, TooDeep):
+    except ValueError, TooDeep:
         return False
     return True
 

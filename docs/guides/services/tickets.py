@@ -14,7 +14,7 @@ async def buy(request: web.Request) -> web.Response:
         try:
             async with request.app[SESSION].post(url) as answer:
                 return web.Response(status=answer.status, body=await answer.read())
-        except (aiohttp.ClientError, TimeoutError):
+        except aiohttp.ClientError, TimeoutError:
             await asyncio.sleep(0.2)
     return web.Response(status=503)
 

@@ -74,7 +74,7 @@ def _to_bytes(value: Any) -> Any:
     try:
         # Since Python 3.15, `urlsafe_b64decode` needs no padding, and warns of `+` and `/`.
         return base64.b64decode(value.replace("-", "+").replace("_", "/"))
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         return value
 
 
@@ -85,14 +85,14 @@ def _date_to_timestamp(value: Any) -> Any:
 def _to_timestamp(value: Any) -> Any:
     try:
         return Timestamp(parse_time(value))
-    except (MalformedTime, TypeError):
+    except MalformedTime, TypeError:
         return value
 
 
 def _to_duration(value: Any) -> Any:
     try:
         return Duration(parse_openapi_duration(value))
-    except (MalformedDuration, TypeError):
+    except MalformedDuration, TypeError:
         return value
 
 

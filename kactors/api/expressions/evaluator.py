@@ -219,7 +219,7 @@ def _compile_call(node: Call) -> Step:
         except ExpressionError:
             run.spend(1)
             raise
-        except (TypeError, AttributeError, ValueError, ArithmeticError, IndexError):
+        except TypeError, AttributeError, ValueError, ArithmeticError, IndexError:
             raise ExpressionError("no such overload") from None
         run.spend(cost)
         return result

@@ -245,7 +245,7 @@ def constant_of(node: Node, functions: Mapping[str, Callable[..., Any]]) -> Cons
                 return (
                     None if constant is None else Constant(functions[node.function](constant.value))
                 )
-            except (ExpressionError, TypeError, ValueError, ArithmeticError, AttributeError):
+            except ExpressionError, TypeError, ValueError, ArithmeticError, AttributeError:
                 return None  # the evaluation has the error
     return None
 
@@ -277,7 +277,7 @@ def literal_issues(root: Node) -> list[Issue]:
         try:
             if read is not None:
                 read(text.value)
-        except (MalformedDuration, MalformedTime, MalformedPattern):
+        except MalformedDuration, MalformedTime, MalformedPattern:
             issues.append(Issue(text.offset, f"invalid {call.function} argument"))
     return issues
 

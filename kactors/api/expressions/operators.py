@@ -172,7 +172,7 @@ def index(value: Any, key: Any) -> Any:
     if isinstance(value, dict):
         try:
             return value[key]
-        except (KeyError, TypeError):  # lists and maps cannot be keys
+        except KeyError, TypeError:  # lists and maps cannot be keys
             raise ExpressionError(f"no such key: {_as_text(key)}") from None
     if not isinstance(value, list):
         raise no_overload()

@@ -239,7 +239,7 @@ def parse_certificate_request(signing: Object) -> "x509.CertificateSigningReques
 
     try:
         text = base64.b64decode(field(signing, "spec", "request", default=""))
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         text = b""
     first_block = re.search(rb"^-----BEGIN ", text, re.MULTILINE)  # other text may precede it
     if first_block is None or not text.startswith(_BEGIN, first_block.start()):

@@ -169,7 +169,7 @@ def _pem_blocks(text: bytes) -> Iterator[tuple[str, bytes]]:
     for match in _BLOCK.finditer(text):
         try:
             yield match[1].decode(), base64.b64decode(b"".join(match[2].split()), validate=True)
-        except (binascii.Error, UnicodeDecodeError):
+        except binascii.Error, UnicodeDecodeError:
             continue
 
 
@@ -194,11 +194,11 @@ def _key_mismatch_message(certificate: bytes, key: bytes) -> str:
 
     try:
         public = x509.load_der_x509_certificate(certificate).public_key()
-    except (ValueError, UnsupportedAlgorithm, x509.InvalidVersion):
+    except ValueError, UnsupportedAlgorithm, x509.InvalidVersion:
         return "x509: malformed certificate"
     try:
         own = load_der_private_key(key, None).public_key()
-    except (TypeError, ValueError, UnsupportedAlgorithm):
+    except TypeError, ValueError, UnsupportedAlgorithm:
         return "tls: failed to parse private key"
     if type(own) is not type(public):
         return "tls: private key type does not match public key type"

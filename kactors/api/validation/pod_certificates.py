@@ -131,7 +131,7 @@ def _stub_error(stub: bytes) -> FieldError | None:
     try:
         request = x509.load_der_x509_csr(stub)
         key, is_signed = request.public_key(), request.is_signature_valid
-    except (ValueError, UnsupportedAlgorithm, x509.InvalidVersion):
+    except ValueError, UnsupportedAlgorithm, x509.InvalidVersion:
         return invalid(_STUB, OMITTED, "must be a valid PKCS#10 CSR")
     return _key_error(key) or (None if is_signed else invalid(_STUB, OMITTED, "invalid signature"))
 
@@ -233,7 +233,7 @@ def _has_key(certificate: "x509.Certificate", key: object) -> bool:
 
     try:
         return certificate.public_key() == key
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         return False
 
 

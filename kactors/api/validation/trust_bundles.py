@@ -40,7 +40,7 @@ class PemBlock(NamedTuple):
         try:
             certificate = x509.load_der_x509_certificate(self.content)
             list(certificate.extensions)  # which are parsed lazily
-        except (ValueError, x509.InvalidVersion, x509.DuplicateExtension):
+        except ValueError, x509.InvalidVersion, x509.DuplicateExtension:
             return None
         return certificate
 
@@ -52,7 +52,7 @@ def pem_blocks(text: str) -> list[PemBlock]:
         lines = [line for line in body.splitlines() if ":" not in line]
         try:
             content = b64decode("".join("".join(lines).split()), validate=True)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             continue
         blocks.append(PemBlock(block_type, ":" in body, content))
     return blocks

@@ -67,7 +67,7 @@ class EscalationCheck:
             return
         try:
             self._check_write(write, new, old)
-        except (Forbidden, NotFound):
+        except Forbidden, NotFound:
             # A role or a binding may have been written a moment ago, through another replica.
             await self.catch_up()
             self._check_write(write, new, old)

@@ -159,7 +159,7 @@ async def read_page(
         revision = await backend.storage.current_revision()
         try:
             await backend.wait_for(revision)
-        except (Timeout, ServiceUnavailable):
+        except Timeout, ServiceUnavailable:
             # The replica's watch of etcd is behind, but etcd itself answers: no reason to refuse.
             return await _list_from_etcd(backend, resource, namespace, selection, options)
     else:

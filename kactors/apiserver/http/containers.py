@@ -140,7 +140,7 @@ class Containers:
                         if event.data:
                             await send(event.data)
                         event = await events.receive()
-                except (EndOfChannel, RequestError):
+                except EndOfChannel, RequestError:
                     return
 
             if is_websocket(exchange.request):

@@ -258,7 +258,7 @@ def ambiguous_body(request: Request, resource: Resource) -> Ambiguous | None:
         is_custom = resource.structure is not None
         value = _merged(whole, deep=not is_custom)
         unknown = _unknown_fields(value, resource)
-    except (ValueError, RecursionError, BadRequest):
+    except ValueError, RecursionError, BadRequest:
         return None  # it is refused elsewhere
     if is_custom:  # whose decoder knows no fields: they are compared with the schema later
         further = (f'unknown field "{path}"' for path in unknown)
@@ -278,7 +278,7 @@ def _has_unique_keys(body: bytes) -> bool:
         return False
     try:
         return orjson.dumps(orjson.loads(body)).count(b":") == body.count(b":")
-    except (orjson.JSONDecodeError, orjson.JSONEncodeError):
+    except orjson.JSONDecodeError, orjson.JSONEncodeError:
         return False
 
 

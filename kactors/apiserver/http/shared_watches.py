@@ -237,7 +237,7 @@ class SharedWatches:
                 while True:
                     for event in (await events.receive()).events:
                         shared.put(event)
-        except (EndOfChannel, RequestError):
+        except EndOfChannel, RequestError:
             return
 
 

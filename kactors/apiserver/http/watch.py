@@ -91,7 +91,7 @@ async def serve_watch(
                 if batch.events:
                     await send(b"".join([encode(event) for event in batch.events]))
                 batch = await events.receive()
-        except (EndOfChannel, RequestError):
+        except EndOfChannel, RequestError:
             return  # watchers go on from their last revision
 
     if is_websocket(exchange.request):

@@ -71,7 +71,7 @@ async def delete(
     again = attrs.evolve(options, resource_version="", uid=uid_of(marked))
     try:
         return await _delete_once(store, write, again, now_ns, admit=admit)
-    except (NotFound, Conflict):  # it was removed by another
+    except NotFound, Conflict:  # it was removed by another
         return attrs.evolve(first, deleted=True)
 
 

@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 import click
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from kactors.resilience.inputs.reading import Reading
     from kactors.resilience.report.result import Result
 
-CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
 _FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
 #: Those of `kactors.resilience.runs.events`, which the help should not wait for.
@@ -237,7 +236,7 @@ _COMMON: Final = (
 )
 
 
-def release_options(command: CommandT) -> CommandT:
+def release_options[CommandT: Callable[..., Any]](command: CommandT) -> CommandT:
     """Add the options for manifests, which `run_if_release` takes from the context."""
     for option in reversed(_OPTIONS.values()):
         command = option(command)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import attrs
 import click
@@ -11,7 +11,6 @@ import click
 if TYPE_CHECKING:
     from kactors.scenario.loader import LoadedScenario
 
-CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
 #: ``detail``: None keeps the level of the topology. The choices are written out, because the help
 #: should not wait for the import of a cluster.
@@ -30,7 +29,7 @@ _lean_option = click.option(
 )
 
 
-def detail_options(command: CommandT) -> CommandT:
+def detail_options[CommandT: Callable[..., Any]](command: CommandT) -> CommandT:
     """Add ``detail`` and ``lean``; each is None unless it is given."""
     return detail_option(_lean_option(command))
 

@@ -163,7 +163,7 @@ def _users_errors_reported() -> Iterator[None]:
     """End the command with the user's line if their code raises an exception, or exits."""
     try:
         yield
-    except (click.ClickException, click.exceptions.Exit, click.Abort):
+    except click.ClickException, click.exceptions.Exit, click.Abort:
         raise
     except (Exception, SystemExit) as problem:
         culprit = _raised_by_user(problem)

@@ -2,7 +2,7 @@
 
 from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import attrs
 
@@ -75,9 +75,6 @@ async def connect_to_cluster(
         machine = world.add_host(host, transport_of(data, settings, host))
         requester = HostRequester(machine.system, host)
         yield Access(requester, Client.connect(requester, config))
-
-
-AnswerT = TypeVar("AnswerT")
 
 
 _ASK_SECONDS: Final = 1.0
@@ -155,9 +152,9 @@ class _Checks:
         return renewed is not None and parse_time(renewed) >= self._since_ns
 
 
-async def _or_none(asking: Awaitable[AnswerT]) -> AnswerT | None:
+async def _or_none[AnswerT](asking: Awaitable[AnswerT]) -> AnswerT | None:
     """Return an answer; ``None`` after an error."""
     try:
         return await asking
-    except (RequestError, EtcdError, ApiError, ClientError):
+    except RequestError, EtcdError, ApiError, ClientError:
         return None

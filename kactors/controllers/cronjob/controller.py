@@ -158,7 +158,7 @@ class CronJobController(ObjectController):
         if step.create is not None:
             try:
                 created = await self._create(key, cron_job, step.create)
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 if status != cron_job.get("status"):  # earlier Jobs may have ended
                     await self.write_status("cronjobs", cron_job, status)
                 raise

@@ -188,7 +188,7 @@ class NodeLifecycleController(ObjectController):
         async def look_at(node: Object) -> None:
             try:
                 now_ready = await self._look_at(node)
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 now_ready = ready_status(node)  # the next check will find it
             if EXCLUDED not in labels_of(node):
                 counts[zone_key(node)][now_ready != "True"] += 1
@@ -373,7 +373,7 @@ class NodeLifecycleController(ObjectController):
                 await self._set_taints(node, self._with_eviction_taint)
         except NotFound:
             queue.remove(name)
-        except (ApiError, ClientError):
+        except ApiError, ClientError:
             queue.retry(name)
         else:
             queue.remove(name)  # should the taint get lost, it comes back in turn

@@ -264,7 +264,7 @@ class StatefulSetController(ObjectController):
         text = f"{verb} Pod {name_of(pod)} in StatefulSet {name_of(stateful_set)}"
         try:
             yield
-        except (AlreadyExists, NotFound):
+        except AlreadyExists, NotFound:
             raise
         except (ApiError, ClientError) as problem:
             message = f"{text} failed error: {problem}"

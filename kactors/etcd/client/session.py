@@ -353,7 +353,7 @@ class Session:
             listed = await self._requester.request(
                 address, MemberList(linearizable=False), timeout=self._attempt_timeout
             )
-        except (RequestError, EtcdError):
+        except RequestError, EtcdError:
             return
         for member in listed.members:
             for text in (*member.client_urls, *member.peer_urls)[:1]:

@@ -1,7 +1,7 @@
 """A gRPC call whose response from a member is pending."""
 
 from collections.abc import Awaitable, Callable, Iterator
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
@@ -21,7 +21,6 @@ from kactors.wire import evolve
 if TYPE_CHECKING:
     from kactors.etcd.grpc.backend import Backend
 
-AnswerT = TypeVar("AnswerT")
 
 TooLarge = Callable[[Call, Any, AnswerTooLargeError], Awaitable[None]]
 """Answers a call whose request the member has refused because of the answer's size."""
@@ -36,7 +35,7 @@ ANSWER_BYTES_MAX: Final = 512 << 20
 NOTHING_WAS_DONE: Final = (NotLeader, NoLeader, AuthOldRevision)
 
 
-def answer_from(own: Header, answer: AnswerT) -> AnswerT:
+def answer_from[AnswerT](own: Header, answer: AnswerT) -> AnswerT:
     """Return a response of another member with the header fields of the forwarding member."""
     header: Header = answer.header  # type: ignore[attr-defined] # every answer of a member has one
     return evolve(answer, header=evolve(header, member_id=own.member_id))

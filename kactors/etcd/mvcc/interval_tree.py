@@ -7,18 +7,16 @@ Source: Cormen and others, Introduction to Algorithms, section 14.3, Interval tr
 """
 
 from collections.abc import Iterator
-from typing import Generic, TypeAlias, TypeVar
+from typing import TypeAlias
 
 from kactors.interpreter import classes
-
-V = TypeVar("V")
 
 #: (start, whether it is unbounded, end): sorts as ranges do.
 _Name: TypeAlias = tuple[bytes, bool, bytes]
 
 
 @classes.define(eq=False)
-class _Node(Generic[V]):
+class _Node[V]:
     start: bytes
     end: bytes | None
     value: V
@@ -33,7 +31,7 @@ class _Node(Generic[V]):
         return _interval_key(self.start, self.end)
 
 
-class IntervalTree(Generic[V]):
+class IntervalTree[V]:
     """A mapping from ranges ``[start, end)`` to values; an end of None means no limit."""
 
     def __init__(self) -> None:
@@ -83,11 +81,11 @@ def _interval_key(start: bytes, end: bytes | None) -> _Name:
     return start, end is None, end or b""
 
 
-def _height(node: _Node[V] | None) -> int:
+def _height[V](node: _Node[V] | None) -> int:
     return 0 if node is None else node.height
 
 
-def _refresh_node(node: _Node[V]) -> _Node[V]:
+def _refresh_node[V](node: _Node[V]) -> _Node[V]:
     node.height = 1 + max(_height(node.left), _height(node.right))
     node.reach = node.end
     for child in (node.left, node.right):
@@ -96,7 +94,7 @@ def _refresh_node(node: _Node[V]) -> _Node[V]:
     return node
 
 
-def _rebalance(node: _Node[V]) -> _Node[V]:
+def _rebalance[V](node: _Node[V]) -> _Node[V]:
     lean = _height(node.left) - _height(node.right)
     if lean > 1:
         assert node.left is not None
@@ -111,7 +109,7 @@ def _rebalance(node: _Node[V]) -> _Node[V]:
     return _refresh_node(node)
 
 
-def _rotated_right(node: _Node[V]) -> _Node[V]:
+def _rotated_right[V](node: _Node[V]) -> _Node[V]:
     top = node.left
     assert top is not None
     node.left, top.right = top.right, node
@@ -119,7 +117,7 @@ def _rotated_right(node: _Node[V]) -> _Node[V]:
     return _refresh_node(top)
 
 
-def _rotated_left(node: _Node[V]) -> _Node[V]:
+def _rotated_left[V](node: _Node[V]) -> _Node[V]:
     top = node.right
     assert top is not None
     node.right, top.left = top.left, node
@@ -127,7 +125,7 @@ def _rotated_left(node: _Node[V]) -> _Node[V]:
     return _refresh_node(top)
 
 
-def _insert_node(node: _Node[V] | None, new: _Node[V]) -> _Node[V]:
+def _insert_node[V](node: _Node[V] | None, new: _Node[V]) -> _Node[V]:
     if node is None:
         return new
     if new.name < node.name:
@@ -139,7 +137,7 @@ def _insert_node(node: _Node[V] | None, new: _Node[V]) -> _Node[V]:
     return _rebalance(node)
 
 
-def _remove_node(node: _Node[V] | None, name: _Name) -> _Node[V] | None:
+def _remove_node[V](node: _Node[V] | None, name: _Name) -> _Node[V] | None:
     if node is None:
         raise KeyError(name)
     if name < node.name:

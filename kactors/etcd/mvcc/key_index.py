@@ -12,14 +12,11 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from itertools import islice
 from operator import attrgetter
-from typing import TypeVar
 
 from sortedcontainers import SortedList
 
 from kactors.etcd.key_range import KeyRange
 from kactors.etcd.messages.kv import KeyValue
-
-T = TypeVar("T")
 
 _mod_revision = attrgetter("mod_revision")
 
@@ -165,5 +162,5 @@ def _count_in_range(names: "SortedList[bytes]", keys: KeyRange) -> int:
     return end - names.bisect_left(keys.start)
 
 
-def _limited(items: Iterable[T], limit: int) -> Iterable[T]:
+def _limited[T](items: Iterable[T], limit: int) -> Iterable[T]:
     return islice(items, limit) if limit > 0 else items

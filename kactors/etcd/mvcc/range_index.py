@@ -7,7 +7,7 @@ keys.
 """
 
 from operator import attrgetter
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from kactors.etcd.key_range import FROM_KEY, KeyRange, prefix_end
 from kactors.etcd.messages.kv import (
@@ -21,10 +21,8 @@ from kactors.etcd.messages.kv import (
 from kactors.etcd.mvcc.interval_tree import IntervalTree
 from kactors.etcd.mvcc.kvstore import Mvcc
 
-V = TypeVar("V")
 
-
-class RangeIndex(Generic[V]):
+class RangeIndex[V]:
     """A mapping from key ranges to values, in which a range can have several values."""
 
     def __init__(self) -> None:

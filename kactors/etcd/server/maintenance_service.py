@@ -266,7 +266,7 @@ async def compare_hashes(
     for peer in peers:
         try:
             peer_hash = await ask(peer, HashKV(own_hash.hash_revision))
-        except (RequestError, EtcdError):
+        except RequestError, EtcdError:
             continue
         comparable = (peer_hash.compact_revision, peer_hash.hash_revision) == (
             own_hash.compact_revision,

@@ -164,7 +164,7 @@ async def _request_member_list(
 ) -> MemberListResponse | None:
     try:
         return await actor.request(address, MemberList(linearizable), timeout=_ASK_SECONDS)
-    except (RequestError, EtcdError):
+    except RequestError, EtcdError:
         return None
 
 
@@ -207,7 +207,7 @@ async def _ask_all(
             answer = await actor.request(address, HasStarted(me), timeout=_ASK_SECONDS / 2)
         except MemoryLost:
             answers[address] = None
-        except (RequestError, EtcdError):
+        except RequestError, EtcdError:
             await sleep(_PAUSE_SECONDS)
         else:
             answers[address] = answer.started

@@ -5,7 +5,7 @@ wakes the streams that wait for them, a limited number at a time, so that many w
 not delay the next write.
 """
 
-from typing import Final, TypeVar
+from typing import Final
 
 from kactors.actors.stream_writer import StreamWriter
 from kactors.etcd.errors import NoLeader, TooManyRequests
@@ -22,8 +22,6 @@ from kactors.transport.envelope import Address
 _WOKEN_PER_TURN: Final = 100
 #: A fragment is not made longer than this, unless one event is.
 _FRAGMENT_BYTES_MAX: Final = 1 << 20
-
-K = TypeVar("K")
 
 
 class _Stream:
@@ -180,7 +178,7 @@ class WatchServer:
             await sleeper.wait()
 
 
-def _remove_stream(table: dict[K, dict[_Stream, None]], key: K, stream: _Stream) -> None:
+def _remove_stream[K](table: dict[K, dict[_Stream, None]], key: K, stream: _Stream) -> None:
     group = table[key]
     del group[stream]
     if not group:

@@ -121,7 +121,7 @@ class MountedToken:
         """Return the token; empty if none is mounted."""
         try:
             self._text = self._read_file(_TOKEN_PATH).decode()
-        except (NoSuchContainer, FileNotFoundError):
+        except NoSuchContainer, FileNotFoundError:
             return self._text
         return self._text
 

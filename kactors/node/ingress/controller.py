@@ -254,7 +254,7 @@ class IngressController(Actor):
         patch, name = {"status": status}, name_of(ingress)
         try:
             await self._resource.patch(name, patch, namespace_of(ingress), subresource="status")
-        except (ApiError, ClientError):
+        except ApiError, ClientError:
             return  # the next turn tries again
 
 

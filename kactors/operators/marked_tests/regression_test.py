@@ -39,7 +39,7 @@ def regression_test(
     try:
         source = Path(item.path).read_text(encoding="utf-8")
         tree = ast.parse(source)
-    except (OSError, ValueError, SyntaxError):
+    except OSError, ValueError, SyntaxError:
         return ""
     classes = [node.name for node in item.listchain() if isinstance(node, pytest.Class)]
     name = getattr(item, "originalname", None) or item.name.partition("[")[0]

@@ -91,7 +91,7 @@ def sightings_in(file: Path) -> KnownFindings:
         document = json.loads(file.read_bytes())
         failures, _ = document["failures"], document["patterns"]  # other commands have no patterns
         return [frozenset(Sighting(**one) for one in entry["sightings"]) for entry in failures]
-    except (ValueError, TypeError, KeyError, RecursionError):
+    except ValueError, TypeError, KeyError, RecursionError:
         raise InvalidScenario(
             f"{file} is not a result of `kactors perturb --json FILE` of this version: write it "
             "again with that command"

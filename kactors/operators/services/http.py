@@ -47,7 +47,7 @@ async def serve_requests(port: int, answer: Callable[[ServiceRequest], ServiceRe
                 await writer.drain()
                 if "close" in request.headers.get("connection", "").lower():
                     return
-        except (asyncio.IncompleteReadError, asyncio.LimitOverrunError, OSError, ValueError):
+        except asyncio.IncompleteReadError, asyncio.LimitOverrunError, OSError, ValueError:
             pass  # the connection has ended, or this is no HTTP
         finally:
             writer.close()

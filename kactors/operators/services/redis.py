@@ -66,7 +66,7 @@ class Redis:
                     await writer.drain()
         except CommandError as error:  # of the protocol itself
             session.reply(error)
-        except (asyncio.IncompleteReadError, OSError):
+        except asyncio.IncompleteReadError, OSError:
             pass
         finally:
             session.leave()

@@ -72,6 +72,6 @@ def describe_packet(data: bytes, other: Callable[[bytes], str]) -> str | None:
                 words += [_message_text(message, path, other) for message in messages]
             elif kind == frames.RST_STREAM:
                 words.append("cancel")
-    except (frames.ConnectionFault, GrpcError):  # it depends on earlier or later packets
+    except frames.ConnectionFault, GrpcError:  # it depends on earlier or later packets
         return None
     return " ".join(filter(None, words)) if parts else None

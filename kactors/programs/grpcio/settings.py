@@ -158,5 +158,5 @@ def decode_metadata(engine: Engine, headers: Headers) -> tuple[Metadatum, ...]:
 def _binary(text: str) -> bytes:
     try:
         return base64.b64decode(f"{text}==")
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return text.encode()

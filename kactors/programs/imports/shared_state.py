@@ -117,7 +117,7 @@ class _Package:
         """Return the changes since the last comparison."""
         changes: list[_Change] = []
         for place, container, view, keys, values in self._copies:
-            if len(view) == len(values) and all(map(is_, view, values)):
+            if len(view) == len(values) and all(map(is_, view, values, strict=False)):
                 continue
             if view is container:
                 # A list that only exchanges its items is a cache.
@@ -178,7 +178,7 @@ def _attributes_of(value: object) -> Any:
     """Return the same as `vars`, but without running code of a proxy or a lazy module."""
     try:
         return object.__getattribute__(value, "__dict__")
-    except (AttributeError, TypeError):
+    except AttributeError, TypeError:
         return _NO_ATTRIBUTES
 
 

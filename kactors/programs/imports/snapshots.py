@@ -259,7 +259,7 @@ def _kind_of(kind: type) -> _Kind:
 def _value_in(slot: Any, owner: object) -> object:
     try:
         return slot.__get__(owner)
-    except (AttributeError, ValueError):  # the second for a cell
+    except AttributeError, ValueError:  # the second for a cell
         return _ABSENT
 
 

@@ -34,7 +34,7 @@ def loader_paths(file: Path) -> list[str]:
     try:
         with file.open("rb") as stream:
             return _named_paths(stream)
-    except (OSError, OverflowError, ValueError, struct.error):
+    except OSError, OverflowError, ValueError, struct.error:
         return []
 
 

@@ -210,7 +210,7 @@ class Installation:
                 begin = stream.read(2)
                 is_script = begin == b"#!" or file.suffix == ".sh"
                 text = os.fsdecode(begin + stream.read(_SCRIPT_BYTES)) if is_script else ""
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return
         words = text[2:].partition("\n")[0].split() if begin == b"#!" else []
         if words and words[0].startswith("/"):

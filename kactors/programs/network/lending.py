@@ -14,7 +14,7 @@ import signal
 import socket
 from collections.abc import Callable
 from contextlib import closing, suppress
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import outside_of_programs
 from kactors.programs.network.socket_rules import system_error
@@ -22,7 +22,6 @@ from kactors.programs.network.socket_rules import system_error
 if TYPE_CHECKING:
     from kactors.programs.network.tcp import TcpSocket
 
-T = TypeVar("T")
 
 _BYTES: Final = 65_536
 _PAIR_BYTES: Final = 100_000
@@ -31,7 +30,7 @@ _REAL: Final[dict[str, Any]] = {"dup2": os.dup2, "dup": os.dup, "close": _socket
 """Stored in a dict, where the patches do not find them."""
 
 
-def call_lending(
+def call_lending[T](
     simulated: TcpSocket,
     descriptor: int,
     function: Callable[[], T],

@@ -67,7 +67,7 @@ def connect(call: Call, connection: Any, database: Any, *rest: Any, **options: A
             open_database(call._replace(original=connect_to), path)
         else:
             call.original(connection, database, *rest, **options)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         raise import_module("sqlite3").OperationalError("unable to open database file") from None
     with suppress(TypeError):  # the plain class has no weak references
         call.files.databases.add(connection)

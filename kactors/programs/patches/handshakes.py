@@ -65,7 +65,7 @@ def _source() -> _Source | None:
     """Return the source; None if this interpreter does not export OpenSSL's functions."""
     try:
         return _Source(ctypes.CDLL(getattr(_ssl, "__file__", None)))
-    except (AttributeError, OSError, TypeError, ValueError):
+    except AttributeError, OSError, TypeError, ValueError:
         return None
 
 

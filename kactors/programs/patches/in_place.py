@@ -10,9 +10,7 @@ import gc
 from collections.abc import Callable
 from functools import partial
 from types import BuiltinFunctionType, ModuleType
-from typing import Any, Final, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Final
 
 _VARARGS_AND_KEYWORDS: Final = 0x3
 _FAST_AND_KEYWORDS: Final = 0x82
@@ -84,7 +82,7 @@ def can_change(function: object) -> bool:
     return IS_LAYOUT_KNOWN and type(function) is BuiltinFunctionType
 
 
-def copy_of(function: T) -> T:
+def copy_of[T](function: T) -> T:
     """Return a function that keeps doing what ``function`` does now, even if that is changed."""
     if not can_change(function):
         return function
@@ -111,7 +109,7 @@ def change(function: BuiltinFunctionType, replacement: Callable[..., Any]) -> No
         nonlocal other
         new, other = other, [getattr(fields, name) for name in _CHANGED]
         # Not a loop in Python, within which another thread could call the half-changed function.
-        any(map(partial(setattr, fields), _CHANGED, new))
+        any(map(partial(setattr, fields), _CHANGED, new, strict=False))
 
     _apply(function, exchange)
 

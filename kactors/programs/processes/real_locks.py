@@ -7,9 +7,7 @@ import _thread
 import gc
 import weakref
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Final
 
 _REENTRANT: Final[Any] = _thread.RLock
 _KINDS: Final = (_thread.LockType, _REENTRANT)
@@ -18,7 +16,7 @@ acquire_real: Final[Callable[..., bool]] = _thread.LockType.acquire
 _known: Final[set[weakref.ref[Any]]] = set()
 
 
-def note(lock: T) -> T:
+def note[T](lock: T) -> T:
     """Keep track of a real lock, and return it."""
     _known.add(weakref.ref(lock, _known.discard))
     return lock

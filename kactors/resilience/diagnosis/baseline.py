@@ -114,7 +114,7 @@ class Baseline:
             }
             untested = frozenset(_untested_in(document))
             replicas = {w["name"]: int(w.get("replicas", 0)) for w in document["workloads"]}
-        except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
+        except ValueError, TypeError, KeyError, AttributeError, RecursionError:
             raise InvalidScenario(
                 f"{name} is not a result of `kactors run PATH --json FILE` for manifests: write "
                 "the baseline with that command"

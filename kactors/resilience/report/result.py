@@ -274,7 +274,7 @@ class Result:
         # The old release may have been in another folder, so only the ends of paths agree.
         fits = {
             origin: (
-                sum(map(eq, reversed(origin.file.parts), reversed(old.file.parts))),
+                sum(map(eq, reversed(origin.file.parts), reversed(old.file.parts), strict=False)),
                 other["kind"] == obj["kind"],
                 -abs(origin.line - old.line),
             )

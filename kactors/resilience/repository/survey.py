@@ -466,7 +466,7 @@ def _baselines_in(file: Path, *, has_old_version: bool) -> dict[str, Baseline]:
             for entry in json.loads(file.read_bytes())["applications"]
             if entry["result"] and not (has_old_version and entry["verdict"] == "inconclusive")
         }
-    except (ValueError, TypeError, KeyError, RecursionError):
+    except ValueError, TypeError, KeyError, RecursionError:
         raise InvalidScenario(
             f"{file} is not a result of `kactors run ROOT --all --json FILE`: write the baseline "
             "with that command"

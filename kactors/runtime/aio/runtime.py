@@ -68,7 +68,7 @@ class AsyncioRuntime:
             raise CancelledError
         try:
             state: TaskState = current_task()._kactors_state  # type: ignore[union-attr]  # handled below
-        except (AttributeError, RuntimeError):
+        except AttributeError, RuntimeError:
             return self._first_state()
         return state
 

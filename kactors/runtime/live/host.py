@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
 
 from kactors.runtime.contexts import OWNER
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from kactors.runtime.interface import AsyncFunction, CancelScope
     from kactors.runtime.live.world import LiveHostGroup
 
-T = TypeVar("T")
 
 HOST = LIVE_HOST
 
@@ -188,7 +187,7 @@ class LiveHost(HostState):
         self._held.unpark_all()
 
 
-async def until_resumed(waiting: Awaitable[T]) -> T:
+async def until_resumed[T](waiting: Awaitable[T]) -> T:
     """Await ``waiting``, and then wait while the task's host is paused, even if cancelled."""
     try:
         return await waiting

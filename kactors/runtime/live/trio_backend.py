@@ -66,7 +66,7 @@ class TrioSocketWatch:
                 if self._socket.fileno() >= 0:  # `wait_readable`, without its cost for each message
                     await trio.lowlevel.wait_readable(self._socket.fileno())
                 return self._socket.recv(max_bytes)
-            except (BlockingIOError, trio.ClosedResourceError):
+            except BlockingIOError, trio.ClosedResourceError:
                 continue
 
     async def wait_readable(self) -> None:

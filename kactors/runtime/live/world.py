@@ -7,7 +7,7 @@ import secrets  # noqa: TID251 - live-only module: the seed comes from the machi
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, TypeVarTuple
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from kactors.runtime.disk import NoDisk
 from kactors.runtime.errors import raise_as_it_was
@@ -22,9 +22,6 @@ if TYPE_CHECKING:
 
     from kactors.runtime.disk import Disk
     from kactors.runtime.interface import AsyncFunction
-
-ResultT = TypeVar("ResultT")
-ArgsT = TypeVarTuple("ArgsT")
 
 
 class _BackendsInUse:
@@ -132,7 +129,7 @@ class LiveHostGroup:
             IN_USE.remove(self.backend)
 
 
-def run(
+def run[*ArgsT, ResultT](
     async_fn: Callable[[*ArgsT], Awaitable[ResultT]],
     *args: *ArgsT,
     host: str = "main",

@@ -38,7 +38,7 @@ def clean_up(task: Task) -> None:
     """Close the coroutine of a killed task, without any effect of its ``finally`` blocks."""
     try:
         _run_aside(task.host.kernel, task, lambda: _force_close(task), discard=True)
-    except (KeyboardInterrupt, SystemExit, StepTooLong):
+    except KeyboardInterrupt, SystemExit, StepTooLong:
         raise
     except BaseException:  # noqa: BLE001, S110 - errors of a crashed host have no effect
         pass
@@ -65,7 +65,7 @@ def close_generator(kernel: Kernel, generator: AsyncGenerator[Any, Any]) -> None
         return
     try:
         _run_aside(kernel, closer, lambda: closing.send(None), discard=kernel.discarding)
-    except (StopIteration, Cancelled):
+    except StopIteration, Cancelled:
         pass
     except Exception:
         if not running.done:

@@ -428,7 +428,7 @@ class Kernel(EventQueue):
     # -- the interface ------------------------------------------------------------------
 
     @types.coroutine
-    def sleep(self, seconds: float) -> Generator[None, None, None]:
+    def sleep(self, seconds: float) -> Generator[None]:
         """Wait for ``seconds`` of the host's monotonic time."""
         task = self.task or self.running()  # The call is only made in order to raise its error.
         if task.scope.cancelled:
@@ -472,7 +472,7 @@ class Kernel(EventQueue):
         yield
 
     @types.coroutine
-    def sleep_until(self, deadline: float) -> Generator[None, None, None]:
+    def sleep_until(self, deadline: float) -> Generator[None]:
         """Wait until the host's monotonic clock shows ``deadline``, in seconds."""
         task = self.running()
         if task.scope.cancelled:
@@ -496,7 +496,7 @@ class Kernel(EventQueue):
         return SimWaiter(self).wait()
 
     @types.coroutine
-    def checkpoint(self) -> Generator[None, None, None]:
+    def checkpoint(self) -> Generator[None]:
         """Let other tasks run at the current time, and check for cancellation."""
         task = self.running()
         if task.scope.cancelled:
@@ -512,7 +512,7 @@ class Kernel(EventQueue):
             raise Cancelled
 
     @types.coroutine
-    def cancel_shielded_checkpoint(self) -> Generator[None, None, None]:
+    def cancel_shielded_checkpoint(self) -> Generator[None]:
         """Let other tasks run at the current time, without checking for cancellation."""
         task = self.running()
         if task.done:  # a crashed host's cleanup code does not wait, shielded or not
@@ -521,7 +521,7 @@ class Kernel(EventQueue):
         yield
 
     @types.coroutine
-    def park_shielded(self) -> Generator[None, None, None]:
+    def park_shielded(self) -> Generator[None]:
         """Wait until the task is added to ``ready``, even if it is cancelled."""
         yield
 
@@ -560,7 +560,7 @@ class Kernel(EventQueue):
 
 
 @types.coroutine
-def _sleep_in_program(seconds: float) -> Generator[Any, None, None]:
+def _sleep_in_program(seconds: float) -> Generator[Any]:
     """Sleep in a task of a program's own asyncio loop.
 
     That loop would take the kernel's bare ``yield`` for ``sleep(0)``, and let no time pass.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import weakref
 from collections.abc import Awaitable, Callable, Iterator
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Self, TypeVar, TypeVarTuple
+from typing import TYPE_CHECKING, Any, Self
 
 from kactors.evidence.notice import Notice
 from kactors.runtime.clock import NANOSECONDS, Clock
@@ -20,8 +20,6 @@ from kactors.runtime.sim.task import Task
 if TYPE_CHECKING:
     from kactors.runtime.disk import Disk
 
-ResultT = TypeVar("ResultT")
-ArgsT = TypeVarTuple("ArgsT")
 
 EPOCH_NS = 1_767_225_600 * NANOSECONDS
 """The wall-clock time at the beginning of a run: 2026-01-01T00:00:00Z."""
@@ -193,7 +191,7 @@ def _close_world(kernel: Kernel, hosts: dict[str, SimHost]) -> None:
     kernel.close()
 
 
-def run(
+def run[*ArgsT, ResultT](
     async_fn: Callable[[*ArgsT], Awaitable[ResultT]], *args: *ArgsT, seed: int = 0, **limits: Any
 ) -> ResultT:
     """Run ``async_fn(*args)`` on the only host of a simulated world; return its result.

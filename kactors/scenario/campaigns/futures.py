@@ -14,7 +14,7 @@ alone, not from other seeds, the number of processes, or how long anything takes
 """
 
 from collections.abc import Callable, Generator
-from typing import Final, TypeVar
+from typing import Final
 
 import attrs
 
@@ -28,7 +28,6 @@ from kactors.scenario.scenario import Scenario
 
 __all__ = ["COPIES_MAX", "run_with_futures"]
 
-T = TypeVar("T")
 
 #: Copies of a cluster that wait at the same time; each may take as much memory as the run.
 COPIES_MAX: Final = 6
@@ -104,7 +103,7 @@ class _ForkedState:
         return (self.found + self.brought) / (1 + self.tried) ** 2
 
 
-def run_with_futures(
+def run_with_futures[T](
     branches: Branches,
     scenario: Scenario,
     seed: int,

@@ -16,7 +16,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import attrs
 
@@ -34,7 +34,6 @@ from kactors.search.subject import with_ideal_timing
 
 __all__ = ["RUNS_MAX", "Attempt", "Shrunk", "shrink"]
 
-T = TypeVar("T")
 
 #: Pools with more nodes are shrunk by halves.
 _NODES_FEW: Final = 4
@@ -92,7 +91,7 @@ def shrink(
             raise _OutOfTime
         try:
             repeated = attempt(smaller, seed)
-        except (InvalidTopology, ScenarioError):  # such as a goal whose object was left out
+        except InvalidTopology, ScenarioError:  # such as a goal whose object was left out
             return None
         if _cause_of(repeated) != _cause_of(outcome):
             return None
@@ -104,7 +103,7 @@ def shrink(
     complete = True
     try:
         _run_shrink_passes(search, lambda smaller: attempt(smaller, seed).signature)
-    except (KeyboardInterrupt, _OutOfTime):
+    except KeyboardInterrupt, _OutOfTime:
         complete = False
     return Shrunk(search.failure.scenario, search.failure, runs_max - search.left, complete)
 
@@ -142,7 +141,7 @@ def _run_shrink_passes(
             search.descend(smaller)
 
 
-def _drop(
+def _drop[T](
     search: Search[Scenario, Outcome],
     items: Sequence[T],
     rebuilt: Callable[[Scenario, tuple[T, ...]], Scenario],
@@ -154,7 +153,7 @@ def _drop(
     def fails_with_subset(subset: tuple[T, ...]) -> bool:
         try:
             smaller = rebuilt(whole, subset)
-        except (InvalidScenario, InvalidTopology):  # such as a fault at a program that was left out
+        except InvalidScenario, InvalidTopology:  # such as a fault at a program that was left out
             return False
         with guard():
             has_failed = search.tries(smaller)
@@ -373,5 +372,5 @@ def _fewer_hosts(scenario: Scenario) -> Iterator[Scenario]:
     for change in changes:
         try:
             yield attrs.evolve(scenario, topology=attrs.evolve(topology, **change))
-        except (InvalidScenario, InvalidTopology):
+        except InvalidScenario, InvalidTopology:
             continue

@@ -39,7 +39,7 @@ def percentage(value: Any, name: str) -> float:
     """Parse a percentage such as ``"12.5"``."""
     try:
         share = float(value)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         share = -1.0
     if not 0 <= share <= 100:
         raise InvalidManifest(f"{name} is {value!r}: give a percentage from 0 to 100")

@@ -223,5 +223,5 @@ async def _ask(ip: str, port: int, page: str) -> CallOutcome:
             if page and answer and answer.partition(b" ")[2][:1] not in (b"2", b"3"):
                 return CallOutcome.FAILED
             return CallOutcome.SERVED if answer else CallOutcome.REFUSED
-    except (OSError, trio.BrokenResourceError):
+    except OSError, trio.BrokenResourceError:
         return CallOutcome.REFUSED

@@ -188,7 +188,7 @@ class ReleaseClient:
         try:
             objects, wanted = await located(self.client, obj)
             return await objects.get(name_of(wanted), namespace_of(wanted))
-        except (NotFound, UnknownKind):
+        except NotFound, UnknownKind:
             return None
 
     async def has_failed(self, obj: Object) -> bool:

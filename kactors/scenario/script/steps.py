@@ -378,7 +378,7 @@ class RollBack(Step):
                     return
                 undone = {**now, "spec": {**now["spec"], "template": template}}
                 await deployments.update(undone, field_manager=_KUBECTL)
-            except (Conflict, WriteOutcomeUnknown, Unavailable):
+            except Conflict, WriteOutcomeUnknown, Unavailable:
                 await sleep(_LOOK_AGAIN_S)
 
 
@@ -459,7 +459,7 @@ async def _evict(client: Client, pod: Object) -> bool:
     options = {"preconditions": {"uid": uid_of(pod)}}
     try:
         await client.resource("pods").evict(name_of(pod), namespace_of(pod), options=options)
-    except (NotFound, Conflict):
+    except NotFound, Conflict:
         return True  # it is gone, or has been replaced
     except TooManyRequests:
         return False

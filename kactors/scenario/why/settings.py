@@ -63,7 +63,7 @@ def _value(value: Any, path: Keys) -> Any:
     for key in path:
         try:
             value = value[key]
-        except (LookupError, TypeError):
+        except LookupError, TypeError:
             return None
     return value
 

@@ -5,14 +5,12 @@ Source: kubernetes pkg/scheduler/backend/queue/backoff_queue.go.
 
 import heapq
 from collections.abc import Callable, Iterator
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from kactors.scheduler.queue.nominator import QueuedPod
 
-T = TypeVar("T")
 
-
-class Heap(Generic[T]):
+class Heap[T]:
     """A priority queue of named items; equal keys keep the order of insertion.
 
     A removed item is only marked, and stays in the heap until it is at the top, or until most items

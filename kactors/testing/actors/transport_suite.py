@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from functools import partial, wraps
-from typing import Any, ClassVar, Final, TypeVar
+from typing import Any, ClassVar, Final
 
 import attrs
 
@@ -31,8 +31,6 @@ from kactors.runtime import (
 from kactors.runtime.live.world import run_on_first_host
 from kactors.transport.envelope import Address, Envelope, Kind, Transport
 from kactors.wire import message
-
-SuiteT = TypeVar("SuiteT", bound="TransportSuite")
 
 _POLL_SECONDS: Final = 0.002
 _PROBE_SECONDS: Final = 0.05
@@ -122,7 +120,9 @@ class _Network:
         assert not lost, f"{lost} of {len(numbers)} messages to {station.name} have not arrived"
 
 
-def _conformance(test: Callable[[SuiteT, _Network], Awaitable[None]]) -> Callable[[SuiteT], None]:
+def _conformance[SuiteT: "TransportSuite"](
+    test: Callable[[SuiteT, _Network], Awaitable[None]],
+) -> Callable[[SuiteT], None]:
     """Turn an async test into a plain one, and close its transports at its end."""
 
     async def main(suite: SuiteT) -> None:

@@ -83,7 +83,7 @@ class Answers:
         self.all.append(asked)
         try:
             answer = await work
-        except (EtcdError, ClusterUnavailable):
+        except EtcdError, ClusterUnavailable:
             asked.refused = True
             raise
         asked.answer = answer
@@ -170,7 +170,7 @@ def _must_have_changed(request: object, facts: Facts) -> bool:
             return bool(facts[1])
         case Txn():
             branch = request.success if facts[1] else request.failure
-            return any(map(_must_have_changed, branch, facts[2]))
+            return any(map(_must_have_changed, branch, facts[2], strict=False))
         case _:
             return False
 

@@ -131,11 +131,11 @@ def _redis_commands(name: str) -> list[str]:
         "--dir /var/lib/redis --appendonly yes --appendfsync always "
         f"--replica-announce-ip {name}{follow}"
     )
-    sentinel = (
+    monitor = (
         f"mkdir -p /var/lib/redis && {{ test -s {file} || printf '{settings}' > {file}; }}"
         f" && exec redis-sentinel {file}"
     )
-    return [f"sh -c {quote(server)}", f"sh -c {quote(sentinel)}"]
+    return [f"sh -c {quote(server)}", f"sh -c {quote(monitor)}"]
 
 
 _ETCD: Final = {name: _etcd_command(name) for name in _MEMBERS}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from itertools import chain, zip_longest
 from operator import attrgetter
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote, unquote
 
 import attrs
@@ -14,8 +14,6 @@ from kactors.errors import KactorsError
 from kactors.faults import Bounce, Clog, Cut, Fault, For, Kill, Point, Reboot, Reset, Stop, When
 from kactors.faults.names import name_of
 from kactors.testing.sweeps.timeline import Event, Origin, command_of
-
-T = TypeVar("T")
 
 #: The classes of the faults that a sweep tries.
 SWEEP_KINDS: Final[tuple[type[Fault], ...]] = (Bounce, Kill, Reset, Cut, Stop, Reboot)
@@ -197,12 +195,12 @@ def recovery_of(events: Sequence[Event], aim: Aim, usual: Collection[Hashable]) 
     return list(dict.fromkeys((*points, *last)))
 
 
-def in_turns(groups: Iterable[Sequence[T]]) -> Iterator[T]:
+def in_turns[T](groups: Iterable[Sequence[T]]) -> Iterator[T]:
     """Yield the first item of each group, then the second of each, and so on."""
     return filter(None, chain.from_iterable(zip_longest(*groups)))
 
 
-def grouped(items: Iterable[T], key: Callable[[T], Hashable]) -> list[list[T]]:
+def grouped[T](items: Iterable[T], key: Callable[[T], Hashable]) -> list[list[T]]:
     """Return the items with each key, in the order of their first ones."""
     groups: dict[Hashable, list[T]] = {}
     for item in items:
@@ -210,6 +208,6 @@ def grouped(items: Iterable[T], key: Callable[[T], Hashable]) -> list[list[T]]:
     return list(groups.values())
 
 
-def typical_first(items: list[T]) -> list[T]:
+def typical_first[T](items: list[T]) -> list[T]:
     """Begin in the middle, where there is both earlier work to lose and later work to disturb."""
     return list(dict.fromkeys((items[len(items) // 2], items[-1], *items)))

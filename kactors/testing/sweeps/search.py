@@ -11,7 +11,7 @@ from contextlib import closing
 from functools import partial
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import attrs
 
@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from kactors.testing.sweeps.swept_test import Test
     from kactors.testing.sweeps.timeline import Event
 
-T = TypeVar("T")
 
 _LIMITS: Final = "`max_time`, --kactors-max-time or --kactors-runs"
 _TOGETHER: Final = 8
@@ -137,7 +136,7 @@ class Runs:
         return Run(self.test, aims, world).outcome()
 
 
-def _alive(result: T | Death) -> T:
+def _alive[T](result: T | Death) -> T:
     if isinstance(result, Death):
         raise KactorsError(f"the process of a run {result.why}")
     return result

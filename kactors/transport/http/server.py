@@ -393,7 +393,7 @@ class HttpConnection:
                 self._parser.feed(data)  # it may ask for more already
                 if len(self._parser.requests) > _PIPELINED_MAX:
                     break
-        except (MalformedMessage, StreamError):
+        except MalformedMessage, StreamError:
             pass
         self._taken = True
         scope.cancel()

@@ -193,7 +193,7 @@ class TlsStream:
             return self._decrypted.read(max_bytes or MAX_BYTES)
         try:
             return await self._drive(lambda: self._tls.read(max_bytes or MAX_BYTES))
-        except (ssl.SSLEOFError, ssl.SSLZeroReturnError):
+        except ssl.SSLEOFError, ssl.SSLZeroReturnError:
             return b""
         except ssl.SSLError as error:
             raise TlsHandshakeFailed(

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import attrs
 
@@ -16,8 +16,6 @@ from kactors.transport.http.client import HttpClient
 from kactors.transport.http.messages import Response
 from kactors.transport.streams import network_of
 from tests.apiserver.cluster import ADMIN, AUTHORITY, Api, Cluster
-
-T = TypeVar("T")
 
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 
@@ -55,7 +53,7 @@ class Http:
         return found.status, json.loads(found.body)
 
 
-def play(story: Callable[[Http, Api], Awaitable[T]], **cluster: Any) -> T:
+def play[T](story: Callable[[Http, Api], Awaitable[T]], **cluster: Any) -> T:
     """Run ``story(http, api)`` on a host beside a replica that serves."""
     with Cluster(**cluster) as made:
         config = HttpFrontConfig(

@@ -65,7 +65,7 @@ async def exchange(port: int, data: bytes) -> bytes:
             await stream.send_all(data)
             await stream.send_eof()
             return bytes(await stream.receive_some(65_536))
-        except (trio.BrokenResourceError, OSError):
+        except trio.BrokenResourceError, OSError:
             return b""
 
 

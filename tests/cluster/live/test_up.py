@@ -5,7 +5,6 @@ import os
 import signal
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 import trio  # noqa: TID251 - processes are live
@@ -23,7 +22,6 @@ from tests.cluster.live.running import PATIENCE, Running, up
 
 pytestmark = [pytest.mark.slow, pytest.mark.live]
 
-ResultT = TypeVar("ResultT")
 
 LABELS = {"app": "web"}
 #: Leaders are followed by others sooner than upstream's fifteen seconds.
@@ -49,13 +47,13 @@ def deployment(replicas: int) -> Object:
     }
 
 
-async def persistently(work: Callable[[], Awaitable[ResultT]]) -> ResultT:
+async def persistently[ResultT](work: Callable[[], Awaitable[ResultT]]) -> ResultT:
     """Do something that may be done twice, until it is done."""
     with trio.fail_after(PATIENCE):
         while True:
             try:
                 return await work()
-            except (ClientError, ApiError):
+            except ClientError, ApiError:
                 await trio.sleep(0.2)
 
 
@@ -104,7 +102,7 @@ class Writer:
             name = f"written-{number}"
             try:
                 await self._maps.create({"metadata": {"name": name, "namespace": "default"}})
-            except (WriteOutcomeUnknown, ClientError, ApiError):
+            except WriteOutcomeUnknown, ClientError, ApiError:
                 await trio.sleep(0.1)
             else:
                 self.acknowledged.append(name)

@@ -50,7 +50,7 @@ async def work(history: History, number: int, names: list[str], end: float) -> N
                     else:
                         await history.record(name, Range(key), get(client, key))
                     await sleep(0.05)
-        except (GrpcError, StreamError):
+        except GrpcError, StreamError:
             await sleep(0.2)
 
 

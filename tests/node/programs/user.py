@@ -87,7 +87,7 @@ class User:
         while True:  # the cluster may be starting
             try:
                 return await self.client.resource(f"{kind.lower()}s").create(manifest)
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 if current_time() > end:
                     raise
                 await sleep(0.5)

@@ -1,6 +1,7 @@
 """Servers and clients of HTTP, in both worlds."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -204,10 +205,8 @@ async def in_parts(exchange: Exchange) -> None:
         if exchange.request.target == "/reset":
             raise ConnectionReset("the client has gone")
 
-    try:
+    with suppress(ZeroDivisionError):  # as the API server does, after it has logged the error
         await exchange.respond(200, (), produce)
-    except* ZeroDivisionError:
-        pass  # as the API server does, after it has logged the error
 
 
 @pytest.mark.parametrize(

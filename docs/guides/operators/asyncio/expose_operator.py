@@ -21,7 +21,7 @@ async def main() -> None:
                 async with watch.Watch().stream(deployments, label_selector="expose") as events:
                     async for event in events:
                         await reconcile(services, event["type"], event["object"])
-            except (client.ApiException, aiohttp.ClientError, TimeoutError):
+            except client.ApiException, aiohttp.ClientError, TimeoutError:
                 await asyncio.sleep(1.0)
 
 

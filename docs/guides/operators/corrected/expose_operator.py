@@ -25,7 +25,7 @@ async def main() -> None:
                 ) as events:
                     async for event in events:
                         await follow(services, event["type"], event["object"])
-            except (client.ApiException, aiohttp.ClientError, TimeoutError):
+            except client.ApiException, aiohttp.ClientError, TimeoutError:
                 await asyncio.sleep(1.0)
 
 

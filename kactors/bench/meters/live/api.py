@@ -234,7 +234,7 @@ class Api:
                             return ""
                         version = event["object"]["metadata"]["resourceVersion"]
                         apply(event["type"], event["object"])
-        except (StreamError, HttpError):
+        except StreamError, HttpError:
             return ""  # the list reports it if the server has gone
         finally:
             await client.aclose()
@@ -249,7 +249,7 @@ class Api:
 def _refusal(status: int, body: bytes, request: str) -> Refused:
     try:
         message = orjson.loads(body)["message"]
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         message = body[:200].decode(errors="replace")
     return Refused(
         status, f"the API server refuses {request.partition('?')[0]}: {status} {message}"

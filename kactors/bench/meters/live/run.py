@@ -22,7 +22,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final, TypeVar
+from typing import Final
 
 import attrs
 
@@ -58,8 +58,6 @@ from kactors.cluster.live.data_directory import DataDirectory
 from kactors.evidence.notice import Notice
 from kactors.runtime import Event, Nursery, current_host, move_on_after, open_nursery, sleep
 from kactors.transport.streams import network_of
-
-ResultT = TypeVar("ResultT")
 
 #: A run fails after this many seconds in which no pod was scheduled.
 _STUCK_SECONDS: Final = 60.0
@@ -169,7 +167,7 @@ def _remove_run(
             ) from problem
 
 
-def _with_api(endpoint: Endpoint, work: Callable[[Api], Awaitable[ResultT]]) -> ResultT:
+def _with_api[ResultT](endpoint: Endpoint, work: Callable[[Api], Awaitable[ResultT]]) -> ResultT:
     """Run a function with a client of the API server, in a new event loop.
 
     The client is written for kactors' runtime, in which all code runs on a named host. A

@@ -8,9 +8,8 @@ the least of each number, and a search skips it if even these are too large.
 import struct
 from collections.abc import Callable
 from heapq import heappop, heappush
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
-T = TypeVar("T")
 Size = tuple[int, ...]
 #: The last bits of a path, which tell items of equal size apart.
 _SERIAL_BITS: Final = 48
@@ -27,7 +26,7 @@ class _Subtree(NamedTuple):
     item: Any = None
 
 
-class SizeTree(Generic[T]):
+class SizeTree[T]:
     """Items, each of which has a size and a place of its own in an order.
 
     Example:
@@ -83,7 +82,7 @@ def _interleaved(size: Size) -> int:
 
 def _joined(one: _Subtree, other: _Subtree, bit: int) -> _Subtree:
     children = (one, other) if one.path < other.path else (other, one)
-    least = tuple(map(min, one.least, other.least))
+    least = tuple(map(min, one.least, other.least, strict=False))
     return _Subtree(min(one.first, other.first), least, one.path, bit, children)
 
 

@@ -103,7 +103,7 @@ def constant_of(token: Token) -> str | int | float:
         if token.kind == "string":
             return data.decode(errors="replace")
         return ord(data if len(data) == 1 else data.decode())
-    except (ValueError, TypeError, OverflowError):
+    except ValueError, TypeError, OverflowError:
         raise BrokenTemplate(f"{token.text} is not a valid {token.kind}", token.line) from None
 
 

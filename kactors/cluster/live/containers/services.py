@@ -125,7 +125,7 @@ def _lowest_bindable_port() -> int:
         return 0
     try:
         return int(_UNPRIVILEGED.read_text(encoding="ascii"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 1024
 
 
@@ -193,7 +193,7 @@ class ServiceForwarder(Actor):
         try:
             address, port = _listen_address(location)
             listener = await network_of(self.host).listen(port, host=address)
-        except (StreamError, OSError):
+        except StreamError, OSError:
             return  # another program has that port
         self._ports[location] = open_port = _Port(location, listener)
         self.start_soon(self._accept, open_port, name=f"{address}:{port}")

@@ -262,7 +262,7 @@ class Follower:
         while not self.listed.is_set():
             try:
                 await self._initial_sync()
-            except (GrpcError, CommandFailed, OSError):
+            except GrpcError, CommandFailed, OSError:
                 await trio.sleep(_AGAIN_SECONDS)
         self.host.spawn(self._import, name="import images")
         self.host.spawn(self._listen, name="events of containers")
@@ -313,7 +313,7 @@ class Follower:
                 try:
                     await archives.load(archive)
                     await self.images.refresh()
-                except (CommandFailed, OSError, GrpcError):
+                except CommandFailed, OSError, GrpcError:
                     failed.add(state)  # until it is written anew
             await trio.sleep(_ARCHIVES_SECONDS)
 

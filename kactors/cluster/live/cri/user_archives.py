@@ -42,7 +42,7 @@ def _is_plain_tar(path: Path) -> bool:
     try:
         with tarfile.open(path, "r:") as files:
             return "manifest.json" in files.getnames()
-    except (OSError, tarfile.TarError):
+    except OSError, tarfile.TarError:
         return False
 
 

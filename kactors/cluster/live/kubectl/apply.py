@@ -135,7 +135,7 @@ async def delete_object(objects: ResourceClient, name: str, namespace: str) -> s
         try:
             await objects.delete(name, namespace, options=options)
             break
-        except (NotFound, Conflict):
+        except NotFound, Conflict:
             if number == 1:
                 raise
             break  # an earlier try has done it, and another object may have the name by now

@@ -11,7 +11,7 @@ import threading  # noqa: TID251 - live-only module
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import urlsplit
 
 import trio  # noqa: TID251 - live-only module
@@ -22,9 +22,6 @@ from kactors.transport.endpoint import split_endpoint
 from kactors.transport.errors import EndpointError
 from kactors.transport.streams.live import BACKLOG, LiveStreamNetwork
 from kactors.transport.tcp import TcpTransport
-
-ResultT = TypeVar("ResultT")
-
 
 _NEW_NETWORK: Final = 0x40000000
 _LOOPBACK: Final = ("127.", "::1", "localhost")
@@ -57,7 +54,7 @@ def enter(pid: int) -> None:
         os.close(wanted)
 
 
-def in_origin(function: Callable[[], ResultT]) -> ResultT:
+def in_origin[ResultT](function: Callable[[], ResultT]) -> ResultT:
     """Call a function in the original namespace of this process.
 
     Exceptions of the function are raised here. A socket stays in the namespace in which it was
@@ -75,7 +72,7 @@ def listen_in(pid: int, host: str, port: int) -> socket.socket:
         os.close(wanted)
 
 
-def _call_in(namespaces: Sequence[int], function: Callable[[], ResultT]) -> ResultT:
+def _call_in[ResultT](namespaces: Sequence[int], function: Callable[[], ResultT]) -> ResultT:
     """Call a function in a new thread within some namespaces."""
     results: list[ResultT] = []
     problems: list[Exception] = []
@@ -248,5 +245,5 @@ async def _copy(
         while data := await source.receive_some(_PIECE):
             await sink.send_all(data)
         await sink.send_eof()
-    except (OSError, trio.BrokenResourceError):
+    except OSError, trio.BrokenResourceError:
         scope.cancel()

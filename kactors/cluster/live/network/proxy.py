@@ -91,7 +91,7 @@ class ContainerForwarder(ServiceForwarder):
             with trio.fail_after(_CONNECT_SECONDS):
                 server = await network_of(self.host).connect(ip, port)
             await splice(client, server)
-        except (StreamError, trio.TooSlowError):
+        except StreamError, trio.TooSlowError:
             pass  # the client sees its connection end
         finally:
             await client.aclose()

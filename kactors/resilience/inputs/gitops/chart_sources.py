@@ -135,7 +135,7 @@ def prepared(space: Workspace, chart: Path) -> Path:
     try:
         chart = _with_dependencies(space, chart, ())
         files = dict(_files(chart)) if space.charts or chart.is_file() else {}
-    except (EOFError, tarfile.TarError):
+    except EOFError, tarfile.TarError:
         raise InvalidScenario(
             f"an archive of the chart {chart} is damaged: download it again"
         ) from None

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from statistics import median
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
@@ -46,7 +46,6 @@ from kactors.testing.raft.simulation.world import Broken, violation_by
 if TYPE_CHECKING:
     from kactors.testing.raft.hosted.implementation import HostedRaft
 
-WorldT = TypeVar("WorldT", bound=HostedWorld)
 
 _MS: Final = 1_000_000
 #: The time within which a cluster has to work.
@@ -205,7 +204,7 @@ class _SurveyWorld(HostedWorld):
 
 
 @contextmanager
-def _noticing(world: WorldT) -> Iterator[WorldT]:
+def _noticing[WorldT: HostedWorld](world: WorldT) -> Iterator[WorldT]:
     """Close a world after its run, and pass on to the implementation what has gone wrong in it."""
     with closing(world):
         yield world

@@ -381,7 +381,7 @@ class StateReader:
             role = Role.CANDIDATE
         try:
             vote = vote_key(self._get("vote"))
-        except (AttributeError, KeyError):  # some roles, and some new disks, have none
+        except AttributeError, KeyError:  # some roles, and some new disks, have none
             vote = None
         commit = plain_number(self._get("commit_index"))
         if layout.shape is not None:
@@ -397,7 +397,9 @@ class StateReader:
 
     def _contents_of(self, entries: list[Any]) -> list[Any]:
         getters = self._content_getters
-        keeps_all = len(entries) >= len(self._entries) and all(map(is_, entries, self._entries))
+        keeps_all = len(entries) >= len(self._entries) and all(
+            map(is_, entries, self._entries, strict=False)
+        )
         kept = len(self._entries) if keeps_all and not self._must_copy else 0
         self._entries = entries
         if kept == len(entries) == len(self._contents):

@@ -146,7 +146,7 @@ class Watch:
         self._is_looking = True
         try:
             return self._reader.read()
-        except (Exception, _Blocked):  # noqa: BLE001 - an update is under way
+        except Exception, _Blocked:  # noqa: BLE001 - an update is under way
             return None
         finally:
             self._is_looking = False

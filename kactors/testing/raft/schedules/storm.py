@@ -15,7 +15,7 @@ script, so that they are short and nothing else interferes.
 """
 
 from collections.abc import Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 import attrs
 
@@ -41,7 +41,6 @@ _NEEDS: Final[dict[Kind, Capability | Trait]] = {
 #: The kinds that storms draw. The others are left to `schedules.aimed_storm`, so that a
 #: seed gives the same storm in every release.
 _STORM_KINDS: Final = tuple(Kind)[: tuple(Kind).index(Kind.HEAL) + 1]
-_T = TypeVar("_T")
 _LENGTHS: Final = (0, 5, 5, 20, 20, 20, 60, 60)
 _TARGETS: Final = (
     Target.LEADER,
@@ -98,7 +97,7 @@ def offered_kinds(
     return [kind for kind in Kind if kind not in _NEEDS or _NEEDS[kind] in offers]
 
 
-def random_choice(rng: Rng, choices: Sequence[_T]) -> _T:
+def random_choice[T](rng: Rng, choices: Sequence[T]) -> T:
     """Return one of the choices; the first is the mildest."""
     return choices[rng.below(len(choices))]
 

@@ -17,7 +17,7 @@ def number_of(data: bytes) -> int:
     """Return the number that a command writes."""
     try:
         return int(data)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise HarnessError(
             f"No client has sent the command {data!r}: the data of a Command are the bytes that "
             "propose() got, or empty for an entry of the Raft itself"

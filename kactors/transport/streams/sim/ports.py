@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import chain
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from kactors.interpreter import classes
 
@@ -18,8 +18,6 @@ ANY_V6: Final = "::"
 _WILDCARDS: Final = {EVERY: 0, ANY_V4: 1, ANY_V6: 1, LOCAL: 2}
 _SPECIFIC: Final = 3
 _CONNECTED: Final = 4
-
-Receiver = TypeVar("Receiver")
 
 
 def is_loopback(address: str) -> bool:
@@ -43,7 +41,7 @@ def _addresses_overlap(first: str, second: str) -> bool:
 
 
 @classes.define(eq=False)
-class Binding(Generic[Receiver]):
+class Binding[Receiver]:
     """A socket's claim to an address and a port.
 
     Attributes:
@@ -77,7 +75,7 @@ class Binding(Generic[Receiver]):
         return _WILDCARDS.get(self.address, _SPECIFIC) + (_CONNECTED if self.peer else 0)
 
 
-class Ports(Generic[Receiver]):
+class Ports[Receiver]:
     """The bound sockets of one protocol on one host."""
 
     __slots__ = ("_bindings",)

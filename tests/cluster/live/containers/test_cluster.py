@@ -77,7 +77,7 @@ async def ask(address: str, port: int = 80) -> bytes:
                     await stream.send_all(b"GET / HTTP/1.0\r\n\r\n")
                     if answer := await stream.receive_some():
                         return bytes(answer.splitlines()[0])
-            except (OSError, trio.BrokenResourceError):
+            except OSError, trio.BrokenResourceError:
                 pass
             await trio.sleep(0.2)
 

@@ -52,7 +52,7 @@ def fetch(port: int) -> str:
         connection.request("GET", "/", headers={"Host": "shop.example"})
         answer = connection.getresponse()
         page = answer.read().decode().strip()
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return ""
     finally:
         connection.close()

@@ -122,7 +122,7 @@ class Cluster:
         while True:
             try:
                 return list((await self.client.resource("pods").list("default")).items)
-            except (ApiError, ClientError):
+            except ApiError, ClientError:
                 await trio.sleep(0.1)
 
     async def until(self, holds: Callable[[list[Object]], bool]) -> list[Object]:
@@ -139,7 +139,7 @@ class Cluster:
             while True:
                 try:
                     await self.client.resource(kind).create(obj)
-                except (ApiError, ClientError):
+                except ApiError, ClientError:
                     await trio.sleep(0.2)
                 else:
                     return
