@@ -1,5 +1,5 @@
 # kactors with its tracer, helm and kubectl. docs/guides/docker.md has the options to run it with.
-ARG PYTHON=3.13
+ARG PYTHON=3.15
 
 # This stage has gcc, so the wheel gets a tracer if the processor is supported.
 FROM python:${PYTHON}-bookworm AS build

@@ -1,8 +1,8 @@
 """The CPU time of plain asyncio programs on kactors, beside simloop, simloom and detangle.
 
 A figure is the mean of whole runs for 16 seeds, with each simulator's default settings. Each has a
-process of its own, because simulators patch the standard library. The others need Python 3.12 or
-later, and are left out if they are not installed.
+process of its own, because simulators patch the standard library. The others are left out if they
+are not installed.
 
 Run with ``python -m benchmarks.simulators [--quick] [--json]``.
 """

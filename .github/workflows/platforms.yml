@@ -15,7 +15,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
-        with: {python-version: "3.13"}
+        with: {python-version: "3.15"}
       - uses: ./
       - run: kactors run scenarios/master_loss.py --seed 7 --report report.html
       - run: kactors hunt ipv6-alone --seeds 4

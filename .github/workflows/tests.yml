@@ -13,17 +13,13 @@ concurrency:
   cancel-in-progress: true
 jobs:
   tox:
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ["3.11", "3.15"]
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
-          python-version: ${{ matrix.python }}
+          python-version: "3.15"
       - name: Permit the user namespaces that the tests of images need
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: python -m pip install tox

@@ -260,7 +260,7 @@ def _load(path: Path, images: Sequence[str], text: str | None) -> LoadedScenario
         if b"\0" in data or re.search("codec can't|unknown encoding|Non-UTF-8", problem.msg):
             raise BrokenFile(path, 0, "this text is not UTF-8: save it as UTF-8") from problem
         raise BrokenFile(file, problem.lineno or 0, f"{problem.msg}{hint}") from problem
-    except ValueError as problem:  # null bytes, before Python 3.12
+    except ValueError as problem:  # such as bytes that cannot be decoded
         raise BrokenFile(path, 0, "this text is not UTF-8: save it as UTF-8") from problem
     _allow_imports_from(file.resolve().parent)
     with located(path, source):

@@ -75,8 +75,8 @@ class Parser:
         origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
         if isinstance(annotation, NewType):
             shape = self.parse(annotation.__supertype__, deeper)
-        elif type(annotation).__name__ == "TypeAliasType":  # `type X = ...`, Python 3.12
-            shape = self.parse(getattr(annotation, "__value__", None), deeper)
+        elif isinstance(annotation, typing.TypeAliasType):  # `type X = ...`
+            shape = self.parse(annotation.__value__, deeper)
         elif origin in (Annotated, Final):
             shape = self.parse(arguments[0], deeper)
         elif origin in (typing.Union, types.UnionType):

@@ -2,7 +2,6 @@
 
 import shutil
 import socket
-import sys
 import warnings
 from textwrap import dedent
 
@@ -60,7 +59,7 @@ def test_the_test_cannot_wait_for_the_reader_of_a_file(world):
         files[0].readline()
 
 
-def test_a_cached_property_has_the_lock_of_its_python(run):
+def test_a_cached_property_has_no_lock(run):
     source = """
         import functools
         class Slow:
@@ -72,7 +71,7 @@ def test_a_cached_property_has_the_lock_of_its_python(run):
         threading.Thread(target=lambda: slow.value).start()
         slow.value
     """
-    assert run(source)[0].count("computed") == (1 if sys.version_info < (3, 12) else 2)
+    assert run(source)[0].count("computed") == 2
 
 
 @pytest.mark.parametrize("call", ["db.execute('select 1')", "cursor.execute('')", "db.close()"])

@@ -1,10 +1,9 @@
-"""Features of Python after 3.11 work on simulated hosts, or are refused with advice."""
+"""Recent features of Python work on simulated hosts, or are refused with advice."""
 
 import asyncio
 import ctypes
 import importlib
 import os
-import sys
 import threading
 import time
 import uuid
@@ -25,11 +24,6 @@ from tests.programs.running import run
 COLOUR = ContextVar("colour", default="none")
 
 
-def since(minor):
-    return pytest.mark.skipif(sys.version_info < (3, minor), reason=f"needs Python 3.{minor}")
-
-
-@since(13)
 @pytest.mark.parametrize("method", ["close_clients", "abort_clients"])
 def test_a_server_ends_its_connections_and_only_closing_sends_the_rest(world, method):
     size, writers = 8_000_000, []
@@ -49,7 +43,6 @@ def test_a_server_ends_its_connections_and_only_closing_sends_the_rest(world, me
     assert (run(world, main) == size) == (method == "close_clients")
 
 
-@since(15)
 def test_a_server_that_is_cancelled_closes_its_connections(world):
     writers = []
 
@@ -65,7 +58,6 @@ def test_a_server_that_is_cancelled_closes_its_connections(world):
     run(world, main)
 
 
-@since(12)
 def test_eager_tasks_start_at_once_and_have_hashes_that_repeat(world):
     async def main():
         started = []
@@ -82,7 +74,6 @@ def test_eager_tasks_start_at_once_and_have_hashes_that_repeat(world):
     assert run(world, main) == [2, 1, 0]
 
 
-@since(14)
 def test_a_single_task_can_be_eager(world):
     async def main():
         return asyncio.create_task(asyncio.Lock().acquire(), eager_start=True).done()
@@ -95,8 +86,8 @@ def test_a_single_task_can_be_eager(world):
     ("name", "arguments"),
     [
         ("uuid1", (1, 2)),
-        pytest.param("uuid6", (), marks=since(14)),
-        pytest.param("uuid7", (), marks=since(14)),
+        ("uuid6", ()),
+        ("uuid7", ()),
     ],
 )
 def test_identifiers_of_one_instant_ascend_and_repeat_with_the_seed(name, arguments, as_program):
@@ -113,7 +104,6 @@ def test_identifiers_of_one_instant_ascend_and_repeat_with_the_seed(name, argume
     assert first == simulate()
 
 
-@since(14)
 def test_a_thread_runs_in_the_context_that_it_is_given(world):
     async def main():
         context = copy_context()
@@ -133,7 +123,6 @@ def test_a_pool_from_outside_of_the_world_keeps_its_initializer(world):
         assert world.call("a", main) == "red"
 
 
-@since(14)
 def test_a_path_is_copied_on_the_host(world):
     async def main():
         Path("/data/one").copy("/data/other", preserve_metadata=True)
@@ -143,7 +132,6 @@ def test_a_path_is_copied_on_the_host(world):
     assert world.hosts["a"].files.read("/data/other") == b"content"
 
 
-@since(14)
 def test_reloading_the_environment_does_not_bring_that_of_the_machine(world):
     async def main():
         before = dict(os.environ)
@@ -202,7 +190,6 @@ def test_the_kernel_does_not_copy_past_the_simulated_disk(world, copy):
         run(world, main)
 
 
-@since(14)
 def test_other_interpreters_are_refused(world):
     async def main(_):
         with pytest.raises(NotSimulated, match="another interpreter"):
@@ -214,7 +201,6 @@ def test_other_interpreters_are_refused(world):
         world.call("a", main)
 
 
-@since(15)
 @pytest.mark.parametrize(
     ("statement", "use"),
     [
@@ -229,7 +215,6 @@ def test_asyncio_is_found_behind_a_lazy_import(statement, use):
     assert find_use(namespace["work"]) is use
 
 
-@since(12)
 def test_a_copy_of_a_process_with_threads_gives_no_warning(recwarn):
     with futures.ThreadPoolExecutor() as pool:
         pool.submit(int)

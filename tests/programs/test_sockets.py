@@ -11,7 +11,6 @@ import signal
 import socket
 import ssl
 import struct
-import sys
 import threading
 import time
 import tracemalloc
@@ -80,7 +79,7 @@ def test_an_error_of_a_protocol_ends_its_connection(world):
     assert run(world, main) == (b"", [ValueError])
 
 
-def test_a_server_waits_for_its_clients_only_from_python_3_12_on(world):
+def test_a_closed_server_waits_for_its_clients(world):
     async def main():
         kept = []
         server = await asyncio.start_server(lambda *ends: kept.append(ends), HERE, 7)
@@ -89,7 +88,7 @@ def test_a_server_waits_for_its_clients_only_from_python_3_12_on(world):
         server.close()
         return (await asyncio.wait([asyncio.create_task(server.wait_closed())], timeout=1))[1]
 
-    assert bool(run(world, main)) == (sys.version_info >= (3, 12, 1))
+    assert run(world, main)
 
 
 @pytest.mark.parametrize("hosts", [None, ["0.0.0.0", "::"]])

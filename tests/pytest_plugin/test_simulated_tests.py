@@ -57,6 +57,8 @@ def run(pytester, monkeypatch):
     monkeypatch.setenv("PYTEST_PLUGINS", ",".join(PLUGINS))
     pytester.makeini(
         "[pytest]\nfilterwarnings = error\n  ignore:This process\n"
+        # The oldest pytest-asyncio calls functions that Python deprecates.
+        "  ignore:'asyncio.*is deprecated:DeprecationWarning:pytest_asyncio.plugin\n"
         "asyncio_default_fixture_loop_scope = function"
     )
 

@@ -170,28 +170,16 @@ def test_the_same_member_twice_is_no_ambiguity() -> None:
 
 
 def test_an_alias_that_contains_itself_ends_in_an_error() -> None:
-    """``type X = list[X]`` of Python 3.12 would be parsed for ever."""
-
-    class TypeAliasType:
-        """Looks like an alias to Python 3.11."""
-
-        @property
-        def __value__(self) -> object:
-            return list[self]  # type: ignore[valid-type] # a value, not a type
+    type Nested = list[Nested]
 
     with pytest.raises(UnsupportedField, match="contains itself"):
-        parse(TypeAliasType())
+        parse(Nested)
 
 
 def test_an_alias_is_looked_through() -> None:
-    """``type X = int`` of Python 3.12 is an int."""
+    type Count = int | None
 
-    class TypeAliasType:
-        """Looks like an alias to Python 3.11."""
-
-        __value__ = int | None
-
-    assert str(parse(TypeAliasType())) == "int | None"
+    assert str(parse(Count)) == "int | None"
 
 
 def test_a_marker_is_a_base_class_without_state() -> None:

@@ -207,8 +207,7 @@ class ProgramLoop(NetworkLoop):
             counters["task"] += 1
             options["name"] = f"Task-{counters['task']}"
         task = ProgramTask(coro, loop=self, **options)
-        # The first call of `hash` assigns the serial number. Before Python 3.14, asyncio makes that
-        # call when it registers the task.
+        # The first call of `hash` assigns the serial number.
         hash(task)
         return self._started(task)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import errno
 import os
 import stat
-import sys
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, Self
@@ -90,9 +89,7 @@ def symlink(call: Call, src: Any, dst: Any, *_: Any, dir_fd: Any = None, **__: A
 
 def link(call: Call, src: Any, dst: Any, **options: Any) -> None:
     """Implement `os.link`."""
-    # Before Python 3.14, only a call with a folder's descriptor follows a symbolic link.
-    has_folder = any(options.get(key) is not None for key in ("src_dir_fd", "dst_dir_fd"))
-    follow = options.get("follow_symlinks", True) and (has_folder or sys.version_info >= (3, 14))
+    follow = options.get("follow_symlinks", True)
     old = call.to_change(src, options.get("src_dir_fd"), follow=follow)
     if not old and not call.to_change(dst, options.get("dst_dir_fd"), follow=False):
         call.original(call.to_read(src), call.to_read(dst), **options)

@@ -1,10 +1,8 @@
 """Locks and queues of programs, which block in virtual time."""
 
-import functools
 import io
 import queue
 import socket
-import sys
 import threading
 from collections.abc import Iterator
 from types import SimpleNamespace
@@ -130,7 +128,7 @@ class _Either(type):
 
 
 class _Lock(metaclass=_Either):
-    """Replaces `threading.Lock`; a class, as since Python 3.13, for use in annotations."""
+    """Replaces `threading.Lock`; a class like the original, for use in annotations."""
 
     kinds = (type(_allocate()), ProgramLock)
 
@@ -220,13 +218,11 @@ def _with_locks(base: Any) -> Any:
 
 
 def replace_c_locks() -> None:
-    """Change `socket.makefile` and `functools.cached_property`, after the locks of `threading`.
+    """Change `socket.makefile`, after the locks of `threading`.
 
-    They have locks in C, to which all simulated threads are the same thread. A buffered file would
-    refuse the second one as a reentrant call, and a reentrant lock would let it in.
+    A buffered file has a lock in C, to which all simulated threads are the same thread. It would
+    refuse the second one as a reentrant call.
     """
     names = ("BufferedReader", "BufferedRWPair", "BufferedWriter")
     own = {name: _with_locks(getattr(io, name)) for name in names}
     vars(socket)["io"] = SimpleNamespace(**vars(io) | own)
-    if sys.version_info < (3, 12):  # only there `cached_property` has a lock
-        vars(functools)["RLock"] = threading.RLock

@@ -22,13 +22,6 @@ if TYPE_CHECKING:
     from kactors.programs.processes.thread import ProgramThread
 
 _CORES: Final = 4
-_REFUSES_THREADS_FROM: Final = (
-    Phase.ENDING_THREADS if (3, 12) <= sys.version_info < (3, 12, 3) else Phase.FINALIZING
-)
-_INITIALIZER: Final = (
-    ("_create_worker_context",) if sys.version_info >= (3, 14) else ("_initializer", "_initargs")
-)
-"""The attributes in which a pool of threads keeps its initializer."""
 
 _Thread: Final[Any] = threading.Thread
 _Pool: Final[Any] = ThreadPoolExecutor
@@ -43,13 +36,11 @@ def _start_thread(thread: "ProgramThread", new: Any, *, waits: bool = True) -> N
         raise RuntimeError("thread.__init__() not called")
     if new._started.is_set():
         raise RuntimeError("threads can only be started once")
-    if process.interpreter.phase >= _REFUSES_THREADS_FROM:
+    if process.interpreter.phase >= Phase.FINALIZING:
         raise RuntimeError("can't create new thread at interpreter shutdown")
-    # Only since Python 3.14 can a thread be given a context, or inherit one.
-    inherits = getattr(sys.flags, "thread_inherit_context", None)
-    context = None if inherits is None else new._context
+    context = new._context
     if context is None:
-        context = copy_context() if inherits else Context()
+        context = copy_context() if sys.flags.thread_inherit_context else Context()
 
     # CPython waits for the new thread, which then usually goes on first.
     is_awaited = waits and process.host.kernel.strict_hosts and process.preemption.may_wait(thread)
@@ -159,8 +150,8 @@ def _own_pool(thread: "ProgramThread", pool: Any) -> Any:
     pools = thread.process.interpreter.pools
     if pool not in pools:
         pools[pool] = ThreadPoolExecutor(pool._max_workers, pool._thread_name_prefix)
-        for name in _INITIALIZER:
-            setattr(pools[pool], name, getattr(pool, name))
+        # This holds the initializer and its arguments.
+        vars(pools[pool])["_create_worker_context"] = pool._create_worker_context
     return pools[pool]
 
 

@@ -39,8 +39,6 @@ ExitFunction = tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
 
 _PLAIN: Final = frozenset({bool, bytes, float, int, str, ModuleType, NoneType})
 _QUEUES: Final[Any] = executors._threads_queues
-_UNREGISTERS_WHILE_EXITING: Final[bool] = sys.version_info < (3, 14)
-_WAITS_AFTER_EXIT_FUNCTIONS: Final[bool] = sys.version_info >= (3, 15)
 
 
 def _forget_workers() -> None:
@@ -101,7 +99,7 @@ class Interpreter:
             for thread in self.threads.values():
                 thread.wake()  # it may be joining the main thread
             self._join_threads(main)
-            waits_again = _WAITS_AFTER_EXIT_FUNCTIONS
+            waits_again = True
         self.run_exit_functions()
         while waits_again and (self.at_exit or self._next_thread()):
             self._join_threads(main)
@@ -117,11 +115,9 @@ class Interpreter:
 
     def run_exit_functions(self) -> None:
         """Call the functions of `atexit`, but not those that they register, and forget all."""
-        for entry in self.at_exit[::-1]:
-            if not _UNREGISTERS_WHILE_EXITING or any(entry is other for other in self.at_exit):
-                function, arguments, options = entry
-                with _errors_ignored(f"in atexit callback {getattr(function, '__name__', '')}"):
-                    function(*arguments, **options)
+        for function, arguments, options in self.at_exit[::-1]:
+            with _errors_ignored(f"in atexit callback {getattr(function, '__name__', '')}"):
+                function(*arguments, **options)
         self.at_exit.clear()
 
     def run_finalizers(self) -> None:

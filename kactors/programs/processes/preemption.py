@@ -65,7 +65,6 @@ _ENTRIES: Final = ("__enter__", "is_set")
 _UNINTERRUPTED: Final = frozenset(
     {"_find_and_load", "__del__", "finalize.__call__", "Signals.handle", "ProgramThread.show"}
     | {"Gate._ask"}  # it is called by a library in C, which may hold its locks
-    | ({"cached_property.__get__"} if sys.version_info < (3, 12) else set())  # it has a real lock
 )
 _PROFILED: Final = (
     "threads switch only where they wait, because a profiler is running: to find races between "

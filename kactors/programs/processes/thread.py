@@ -68,7 +68,6 @@ _OVERSLEEP_SECONDS: Final = 0.000_001
 Otherwise ``time() > deadline`` would be false after a wait for that deadline, and the program would
 spin. An event loop adds a delay of its own.
 """
-_CURRENT_TASK_IS_PER_THREAD: Final[bool] = sys.version_info >= (3, 14)
 
 Running = tuple["asyncio.AbstractEventLoop | None", "asyncio.Task[Any] | None"]
 """The running event loop, and its current task."""
@@ -77,15 +76,14 @@ Running = tuple["asyncio.AbstractEventLoop | None", "asyncio.Task[Any] | None"]
 def swap_running(loop: asyncio.AbstractEventLoop | None, task: asyncio.Task[Any] | None) -> Running:
     """Make a loop and its task the running ones; return those that were.
 
-    Python 3.14 keeps the current task for each real thread, which all simulated threads share.
-    Earlier versions keep it for each loop, so there the task is ignored.
+    Python keeps the current task for each real thread, which all simulated threads share.
     """
     loop_before, task_before = asyncio._get_running_loop(), None
     tasks: Any = asyncio.tasks
-    if _CURRENT_TASK_IS_PER_THREAD and loop_before is not None:
+    if loop_before is not None:
         task_before = tasks._swap_current_task(loop_before, None)
     asyncio._set_running_loop(loop)
-    if _CURRENT_TASK_IS_PER_THREAD and task is not None:
+    if task is not None:
         tasks._swap_current_task(loop, task)
     return loop_before, task_before
 

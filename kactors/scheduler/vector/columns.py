@@ -280,7 +280,9 @@ class RowStatuses(NodeStatuses):
     def mask_with(self, code: Code) -> NDArray[np.bool_]:
         """Return for each row whether its status has a code."""
         assert self.rows is not None, "no status was changed by name"
-        return np.array([status.code is code for status in self.table.known], bool).take(self.rows)
+        has_code = np.array([status.code is code for status in self.table.known], bool)
+        mask: NDArray[np.bool_] = has_code.take(self.rows)
+        return mask
 
 
 @attrs.frozen(eq=False)

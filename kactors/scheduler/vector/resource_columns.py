@@ -1,7 +1,6 @@
 """NodeResourcesFit and NodeResourcesBalancedAllocation for many nodes at once."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import cast
 
 import numpy as np
 from numpy.typing import NDArray
@@ -100,8 +99,9 @@ def fit_scores(
         return np.zeros(len(columns.cpu[rows]))
     # Sums of a few hundreds: the quotient is exact enough for floor by far.
     if line is not None:
-        return np.floor((2.0 * total + weights) / np.maximum(2.0 * weights, 1.0))
-    return np.floor(total / np.maximum(weights, 1.0))
+        total, weights = 2.0 * total + weights, 2.0 * weights  # rounds to the nearest
+    scores: Floats = np.floor(total / np.maximum(weights, 1.0))
+    return scores
 
 
 def balance_scores(
@@ -187,7 +187,7 @@ def _balance(fractions: Sequence[tuple[Floats, NDArray[np.bool_]]]) -> Floats:
     if len(fractions) >= 2:
         # Of two, half their difference: the root of the mean square may differ in the last bit.
         deviation = np.where(count == 2, _half_difference(fractions), deviation)
-    return cast("Floats", np.trunc((1.0 - deviation) * 100.0))
+    return np.trunc((1.0 - deviation) * 100.0)
 
 
 def _half_difference(fractions: Sequence[tuple[Floats, NDArray[np.bool_]]]) -> Floats:
@@ -197,4 +197,4 @@ def _half_difference(fractions: Sequence[tuple[Floats, NDArray[np.bool_]]]) -> F
     for fraction, there in fractions:
         signed += np.where(there, np.where(seen == 0, fraction, -fraction), 0.0)
         seen += there
-    return cast("Floats", np.abs(signed / 2.0))
+    return np.abs(signed / 2.0)

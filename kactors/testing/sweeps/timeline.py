@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 import linecache
 import re
 import sys
 from collections import Counter
-from collections.abc import Hashable, Iterable, Iterator, Sequence
-from functools import partial
+from collections.abc import Hashable, Iterable, Sequence
 from types import FrameType
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -16,7 +14,7 @@ from kactors.faults.points import Operation, Points
 from kactors.faults.watcher import tag_of
 from kactors.interpreter.source_files import is_installed
 from kactors.programs.current import current, outside_of_programs
-from kactors.runtime.frames import awaiting, calling, is_users
+from kactors.runtime.frames import calling, is_users
 from kactors.runtime.statements import is_own
 from kactors.search.error_locations import Line, lines_of, lines_text
 from kactors.transport.envelope import Envelope, Kind
@@ -197,22 +195,8 @@ def _origin_of(subject: str) -> Origin:
         lines = tuple((frame.file, frame.line) for frame in own or traced)
         return Origin(lines, _innermost(frame.function for frame in own), command_of(subject))
     frames = list(filter(is_users, calling(sys._getframe(2))))
-    frames = frames or list(filter(is_users, _waiting_for_this_task()))
     frames = list(filter(is_own, frames)) or frames  # as with `pip install --target`
     return Origin(lines_of(frames), functions_of(frames), command_of(subject))
-
-
-def _waiting_for_this_task() -> Iterator[FrameType]:
-    """Yield the frames of the task that waits for the running one in `asyncio.wait_for`.
-
-    Before Python 3.12, that makes a task for its argument, such as a send of redis-py.
-    """
-    loop = asyncio._get_running_loop()
-    for release, _ in getattr(loop and asyncio.current_task(loop), "_callbacks", None) or ():
-        if isinstance(release, partial) and release.args:
-            for wake, _ in getattr(release.args[0], "_callbacks", None) or ():
-                if isinstance(task := getattr(wake, "__self__", None), asyncio.Task):
-                    yield from awaiting(task.get_coro())
 
 
 def _is_answer(operation: Operation) -> bool:
