@@ -2,6 +2,8 @@
 
 import shutil
 import socket
+import sys
+import time
 import warnings
 from textwrap import dedent
 
@@ -57,6 +59,26 @@ def test_the_test_cannot_wait_for_the_reader_of_a_file(world):
 
     with pytest.raises(RuntimeError, match="reentrant"):
         files[0].readline()
+
+
+@pytest.mark.parametrize("mode", ["wb", "rwb"])
+def test_the_buffer_of_a_killed_programs_socket_is_dropped_in_silence(world, monkeypatch, mode):
+    files, errors = [], []
+
+    def main():
+        with socket.create_server(("", 7)), socket.create_connection(("a", 7)) as client:
+            files.append(client.makefile(mode))
+            files[0].write(b"unsent")
+            time.sleep(10)
+
+    world.hosts["a"].run_program(main)
+    world.run_for(1)
+    world.hosts["a"].machine.crash()
+    monkeypatch.setattr(sys, "unraisablehook", errors.append)
+
+    files.clear()
+
+    assert errors == []
 
 
 def test_a_cached_property_has_no_lock(run):

@@ -5,6 +5,7 @@ import queue
 import socket
 import threading
 from collections.abc import Iterator
+from contextlib import suppress
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Final
 
@@ -207,10 +208,20 @@ def _with_locks(base: Any) -> Any:
         for name, locks in _FILE_LOCKS.items()
         if hasattr(base, name)
     }
-    locked = type(base.__name__, (base,), methods)
 
-    def new_file(_thread: object, *arguments: Any) -> Any:
-        file = locked(*arguments)
+    def __del__(file: Any) -> None:  # noqa: N807 - by this name, no thread switch interrupts it
+        # Only the end of its process closes a socket that has a file. Python would report that
+        # the buffer cannot be written, at some later time and to whoever is running then.
+        if not file._raw.closed and file._raw.fileno() < 0:
+            with suppress(OSError):
+                base.close(file)
+        base.__del__(file)
+
+    locked = type(base.__name__, (base,), methods | {"__del__": __del__})
+
+    def new_file(_thread: object, raw: socket.SocketIO, *arguments: Any) -> Any:
+        file = locked(raw, *arguments)
+        file._raw = raw
         file._reading, file._writing = threading.RLock(), threading.RLock()
         return file
 
