@@ -29,7 +29,9 @@ ls "$seen"
 """
 #: What small servers need; the files of all modules that this loads are in the image.
 _MODULES: Final = """
-import encodings.idna, json, http.server, sqlite3, ssl, sys, urllib.request
+import sys
+sys.set_lazy_imports_filter(lambda *_: False)  # or the image would lack what is loaded later
+import encodings.idna, json, http.server, pathlib, sqlite3, ssl, urllib.request
 print(json.dumps([each.__file__ for each in sys.modules.values() if getattr(each, "__file__", "")]))
 """
 
