@@ -99,9 +99,9 @@ def _to_ip(value: Any) -> Any:
     except ValueError as problem:
         why = f'IP Address "{value}" parse error during conversion from string: {problem}'
         raise ExpressionError(why) from problem
-    if address.version == 6 and address.scope_id:
+    if isinstance(address, ipaddress.IPv6Address) and address.scope_id:
         raise ExpressionError(f'IP address "{value}" with zone value is not allowed')
-    if address.version == 6 and address.ipv4_mapped:
+    if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped:
         raise ExpressionError(f'IPv4-mapped IPv6 address "{value}" is not allowed')
     return address
 
@@ -116,7 +116,7 @@ def _to_cidr(text: str) -> Any:
         interface = ipaddress.ip_interface(text)
     except ValueError as problem:
         raise ExpressionError(f"{start}: {problem}") from problem
-    if interface.version == 6 and interface.ip.ipv4_mapped:
+    if isinstance(interface, ipaddress.IPv6Interface) and interface.ip.ipv4_mapped:
         raise ExpressionError(f'{start}: IPv4-mapped IPv6 address "{text}" is not allowed')
     return interface
 

@@ -94,7 +94,8 @@ class _OnceLoader(ExtensionFileLoader):
 
 def remember(module: object) -> None:
     """Take note of a module that was loaded before the first program, if it is an extension."""
-    if type(module) is ModuleType and type(loader := module.__loader__) is ExtensionFileLoader:
+    loader: object = module.__loader__ if type(module) is ModuleType else None
+    if type(loader) is ExtensionFileLoader:
         _loaded[loader.path] = module
 
 
@@ -106,6 +107,6 @@ def repeatable(spec: ModuleSpec, *, prefer_source: bool) -> ModuleSpec | None:
     if prefer_source and _has_source(path):
         source = _source_of(path)
         loader = SourceFileLoader(spec.name, str(source))
-        return spec_from_file_location(spec.name, source, loader=loader)
+        return spec_from_file_location(spec.name, source, loader=loader)  # type: ignore[arg-type] # the stubs still want `load_module`
     spec.loader = _OnceLoader(spec.name, str(path))
     return spec

@@ -95,7 +95,7 @@ def _version_of(file: str) -> object:
 def _keeping_spec(name: str, folders: Sequence[str], file: str) -> ModuleSpec | None:
     loader = _KeepingLoader(name, file)
     loader.key = (name, *folders)
-    return spec_from_file_location(name, file, loader=loader)
+    return spec_from_file_location(name, file, loader=loader)  # type: ignore[arg-type] # the stubs still want `load_module`
 
 
 def _spec_if_kept(name: str, folders: Sequence[str]) -> ModuleSpec | None:

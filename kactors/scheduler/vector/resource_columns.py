@@ -100,8 +100,8 @@ def fit_scores(
     # Sums of a few hundreds: the quotient is exact enough for floor by far.
     if line is not None:
         total, weights = 2.0 * total + weights, 2.0 * weights  # rounds to the nearest
-    scores: Floats = np.floor(total / np.maximum(weights, 1.0))
-    return scores
+    means: Floats = np.floor(total / np.maximum(weights, 1.0))
+    return means
 
 
 def balance_scores(
