@@ -40,6 +40,7 @@ LAYOUTS: Final = {
     (3, 12): Layout(40, 0, 72, 144, (56, 0), 0, 8, 70, 68, 176, 192, 40, 56),
     (3, 13): Layout(632, 7264, 7344, 160, (72,), 0, 8, 70, 68, 184, 200, 40, 56),
     (3, 14): Layout(808, 7272, 7344, 160, (72,), 0, 8, 74, 68, 192, 208, 40, 56),
+    (3, 15): Layout(936, 7264, 7336, 184, (72,), 0, 8, 74, 68, 192, 208, 40, 56),
 }
 # The offsets that all these versions share.
 _TYPE, _LENGTH, _STRING_STATE, _BYTES_CONTENT = 8, 16, 32, 32
@@ -48,8 +49,9 @@ _FRAME_INSTRUCTION = 56
 _CODE_FILE, _CODE_NAME, _CODE_LINES = 112, 120, 136
 _FREE_THREADED = 16  # in `_Py_DebugOffsets`, with which the runtime begins from 3.13 on
 
-#: Frames with a higher owner only mark where C has called Python.
+#: Frames with a higher owner only mark where C has called Python, or the base of a thread (3.15).
 _OWNED_BY_GENERATOR, _OWNED_BY_FRAME_OBJECT = 1, 2
+_REFERENCE_TAG = 1  # in a frame's reference to its code, from 3.14 on
 _IS_COMPACT, _IS_ASCII = 1 << 5, 1 << 6
 _CHARACTER_FORMATS: Final = {1: "B", 2: "H", 4: "I"}
 _LARGEST_OBJECT: Final = 1 << 26
@@ -162,7 +164,7 @@ class CPython(NamedTuple):
             ):
                 if (owner := frame[layout.frame_owner]) > _OWNED_BY_FRAME_OBJECT:
                     continue
-                address = _pointer_in(frame, layout.frame_code) & ~1  # 3.14 has a tag there
+                address = _pointer_in(frame, layout.frame_code) & ~_REFERENCE_TAG
                 code = memory.read(address, layout.instructions)
                 if _pointer_in(code, _TYPE) != self.code_type:
                     raise UnreadableError("its memory has an unknown layout")

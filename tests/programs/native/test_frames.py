@@ -75,9 +75,14 @@ def serve(world: World) -> None:
     world.run_for(1)
 
 
+def test_the_python_that_runs_kactors_has_a_layout() -> None:
+    assert sys.version_info[:2] in cpython.LAYOUTS
+
+
 @pytest.mark.parametrize("version", VERSIONS)
 @for_seeds(range(usually(2, nightly=30)))
 def test_the_frames_are_those_that_python_itself_reports(seed: int, version: str) -> None:
+    """This also shows that our own Python decodes the line tables of each version."""
     with World(seed=seed) as world:
         heard = listen(world)
         command = f"{python(version)} -W ignore main.py"
@@ -105,7 +110,9 @@ def test_the_offsets_are_those_of_pythons_headers(version: str) -> None:
 
     printed = subprocess.run(["./layout"], capture_output=True, text=True, check=True).stdout
 
-    assert ast.literal_eval(printed) == cpython.LAYOUTS[3, int(version[2:])]
+    layout, shared = map(ast.literal_eval, printed.splitlines())
+    assert layout == cpython.LAYOUTS[3, int(version[2:])]
+    assert shared == {name: getattr(cpython, name) for name in shared}
 
 
 def test_each_kind_of_point_has_its_line(world: World) -> None:
@@ -267,7 +274,12 @@ def test_only_the_users_files_count(file: str, users: str) -> None:
 
 @pytest.mark.parametrize(
     ("version", "reason"),
-    [("3.6", "not CPython 3.11 to"), ("3.10", "not CPython 3.11 to"), ("3.14t", "free-threaded")],
+    [
+        ("3.6", "not CPython 3.11 to 3.15"),
+        ("3.10", "not CPython 3.11 to 3.15"),
+        ("3.14t", "free-threaded"),
+        ("3.15t", "free-threaded"),
+    ],
 )
 def test_another_python_has_no_lines_and_one_note(
     world: World, capsys, version: str, reason: str
