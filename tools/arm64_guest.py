@@ -5,6 +5,9 @@
 The first run downloads the guest into FOLDER, and later runs reuse it. Nothing needs root, and the
 guest has no network. Emulation is about 35 times slower than the machine, so the tracer, the
 programs of the tests and Python's bytecode are all compiled outside of the guest.
+
+Debian's Python is too old for kactors, so pytest runs with one from conda-forge. Debian's is there
+only for the tests that trace /usr/bin/python3.
 """
 
 import argparse
@@ -18,6 +21,7 @@ import shlex
 import shutil
 import subprocess
 import sys
+import sysconfig
 import warnings
 from collections.abc import Sequence
 from pathlib import Path
@@ -29,7 +33,9 @@ _REPOSITORY: Final = Path(__file__).parents[1]
 _SOURCES: Final = _REPOSITORY / "tests/programs/native/sources"
 #: Debian 13 has Linux 6.12, the first that can trap reads of the processor's counter on arm64.
 _RELEASE: Final = "trixie"
-_PYTHON: Final = (3, 13)
+#: The minor version of its glibc, which decides what wheels the guest can load.
+_GLIBC: Final = 41
+_PYTHON: Final = "3.15"
 _KERNEL: Final = "linux-image-cloud-arm64"
 _PACKAGES: Final = (
     *("python3", "libstdc++6", "linux-libc-dev", "busybox-static"),
@@ -45,6 +51,9 @@ _TOOLS: Final = {
     "apt-get": "apt",
     "go": "golang-go",
 }
+_MICROMAMBA_GUIDE: Final = (
+    "https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html"
+)
 #: What depends on the processor. All tests of the tracer would take hours under emulation.
 _DEFAULT_TESTS: Final = (
     "tests/programs/native/test_processors.py",
@@ -58,7 +67,7 @@ _DEFAULT_TESTS: Final = (
 _LAST_LINE: Final = "pytest has ended with status "
 _INIT: Final = """\
 #!/bin/sh
-export PATH=/usr/bin:/usr/sbin HOME=/root PYTHONPATH=/opt/packages:/opt/kactors
+export PATH=/opt/python/bin:/usr/bin:/usr/sbin HOME=/root PYTHONPATH=/opt/packages:/opt/kactors
 export KACTORS_TEST_PROGRAMS=/opt/programs PYTEST_DISABLE_PLUGIN_AUTOLOAD=1
 busybox mount -t proc proc /proc
 busybox mount -t sysfs sys /sys
@@ -97,10 +106,12 @@ def missing_requirements(*, zig: bool) -> list[str]:
     ]
     if not _KEYRING.exists():
         missing.append("Debian's keys: apt-get install debian-archive-keyring")
+    if not shutil.which("micromamba"):
+        missing.append(f"micromamba: see {_MICROMAMBA_GUIDE}")
     if zig and not importlib.util.find_spec("ziglang"):
         missing.append("zig: pip install ziglang")
-    if sys.version_info[:2] != _PYTHON:
-        missing.append(f"Python 3.{_PYTHON[1]}, whose bytecode the guest reads: run this with it")
+    if sysconfig.get_python_version() != _PYTHON:
+        missing.append(f"Python {_PYTHON}, whose bytecode the guest reads: run this with it")
     return missing
 
 
@@ -168,20 +179,28 @@ def _requirements() -> list[str]:
 
 def _set_up(guest: Path, mirror: str | None) -> None:
     """Make the guest, unless an earlier run has completed one with the same packages."""
-    contents = "\n".join((_RELEASE, *_PACKAGES, *_requirements()))
+    contents = "\n".join((_RELEASE, _PYTHON, *_PACKAGES, *_requirements()))
     stamp = guest / "contents"
     if stamp.exists() and stamp.read_text() == contents:
         return
-    sys.stderr.write(f"Downloading Debian {_RELEASE} for arm64 into {guest}\n")
+    sys.stderr.write(f"Downloading Debian {_RELEASE} and Python {_PYTHON} for arm64 into {guest}\n")
     shutil.rmtree(guest, ignore_errors=True)
     _unpack_debian(guest, mirror)
     root = guest / "root"
     _run(
+        *("micromamba", "create", "--yes", "--quiet", "--no-pyc", "--platform=linux-aarch64"),
+        *("--override-channels", "--channel=conda-forge", f"python={_PYTHON}"),
+        # Some files contain the prefix, which has to be the one that the guest sees.
+        *(f"--prefix={root}/opt/python", "--relocate-prefix=/opt/python"),
+    )
+    _run(
         *(sys.executable, "-m", "pip", "install", "--no-compile", "--only-binary=:all:"),
-        *("--platform=manylinux_2_28_aarch64", "--platform=manylinux2014_aarch64"),
+        # pip does not infer the tags of older versions of glibc from that of a newer one.
+        *(f"--platform=manylinux_2_{minor}_aarch64" for minor in range(_GLIBC, 16, -1)),
+        "--platform=manylinux2014_aarch64",
         *(f"--target={root}/opt/packages", *_requirements()),
     )
-    for name in ("opt/packages", f"usr/lib/python3.{_PYTHON[1]}"):
+    for name in ("opt/packages", f"opt/python/lib/python{_PYTHON}"):
         _compile_bytecode(root, name)
     stamp.write_text(contents)
 
@@ -270,7 +289,7 @@ def _boot(guest: Path, cpu: str, arguments: Sequence[str]) -> int:
 def main() -> int:
     """Set the guest up and run the tests."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0], allow_abbrev=False)
-    parser.add_argument("folder", type=Path, help="where the guest is kept (about 500 MB)")
+    parser.add_argument("folder", type=Path, help="where the guest is kept (about 700 MB)")
     parser.add_argument("--zig", action="store_true", help="compile the tracer as for a wheel")
     parser.add_argument("--cpu", default="neoverse-n1", help="the processor that QEMU emulates")
     parser.add_argument("--mirror", help="the URL of a mirror of Debian, if apt knows none")
