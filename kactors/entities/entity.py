@@ -14,7 +14,6 @@ from typing import (
     ClassVar,
     Final,
     NamedTuple,
-    TypeVar,
     get_args,
     get_origin,
     get_type_hints,
@@ -37,8 +36,6 @@ from kactors.wire.records import record_of
 
 if TYPE_CHECKING:
     from kactors.entities.client import EntityClient, EntityRef
-
-StateT = TypeVar("StateT")
 
 #: Code that does not know a stored field must not drop it with its next write.
 _STRICT: Final = REGISTRY.exact(strict=True)
@@ -292,7 +289,7 @@ def _state_type(cls: type) -> Any:
     for base in vars(cls).get("__orig_bases__", cls.__bases__):
         origin = get_origin(base) or base
         if isinstance(origin, type) and issubclass(origin, Entity):
-            state: Any = StateT if origin is Entity else _state_type(origin)
+            state: Any = Entity.__type_params__[0] if origin is Entity else _state_type(origin)
             if not get_args(base):
                 return state
             given = dict(zip(origin.__parameters__, get_args(base), strict=True))  # type: ignore[attr-defined] # it is generic
