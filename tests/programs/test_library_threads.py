@@ -61,14 +61,14 @@ def test_the_test_cannot_wait_for_the_reader_of_a_file(world):
         files[0].readline()
 
 
-@pytest.mark.parametrize("mode", ["wb", "rwb"])
+@pytest.mark.parametrize("mode", ["wb", "rwb", "w", "rw"])
 def test_the_buffer_of_a_killed_programs_socket_is_dropped_in_silence(world, monkeypatch, mode):
     files, errors = [], []
 
     def main():
         with socket.create_server(("", 7)), socket.create_connection(("a", 7)) as client:
             files.append(client.makefile(mode))
-            files[0].write(b"unsent")
+            files[0].write(b"unsent" if "b" in mode else "unsent")
             time.sleep(10)
 
     world.hosts["a"].run_program(main)

@@ -201,6 +201,20 @@ def _locking(method: Any, lock_names: tuple[str, ...]) -> Any:
     return call_with_locks
 
 
+class _SocketFile:
+    """A base class for the files of a program's socket, which may outlive the program."""
+
+    def __del__(self: Any) -> None:
+        # If the end of the process has closed the socket, Python would report that the buffer
+        # cannot be written, at some later time and to whoever is running then.
+        with suppress(AttributeError, ValueError):  # it was never completed, or is detached
+            raw = getattr(self, "buffer", self).raw
+            if not raw.closed and raw.fileno() < 0:
+                with suppress(OSError):
+                    self.close()
+        super().__del__()  # type: ignore[misc] # that of the file's class
+
+
 def _with_locks(base: Any) -> Any:
     """Return a replacement for a class of buffered files, for the threads of programs."""
     methods = {
@@ -208,20 +222,12 @@ def _with_locks(base: Any) -> Any:
         for name, locks in _FILE_LOCKS.items()
         if hasattr(base, name)
     }
-
-    def __del__(file: Any) -> None:  # noqa: N807 - by this name, no thread switch interrupts it
-        # Only the end of its process closes a socket that has a file. Python would report that
-        # the buffer cannot be written, at some later time and to whoever is running then.
-        if not file._raw.closed and file._raw.fileno() < 0:
-            with suppress(OSError):
-                base.close(file)
-        base.__del__(file)
-
-    locked = type(base.__name__, (base,), methods | {"__del__": __del__})
+    locked = type(base.__name__, (_SocketFile, base), methods)
 
     def new_file(_thread: object, raw: socket.SocketIO, *arguments: Any) -> Any:
         file = locked(raw, *arguments)
-        file._raw = raw
+        if base is io.BufferedRWPair:
+            file.raw = raw  # as the other classes have it
         file._reading, file._writing = threading.RLock(), threading.RLock()
         return file
 
@@ -236,4 +242,6 @@ def replace_c_locks() -> None:
     """
     names = ("BufferedReader", "BufferedRWPair", "BufferedWriter")
     own = {name: _with_locks(getattr(io, name)) for name in names}
+    text = type("TextIOWrapper", (_SocketFile, io.TextIOWrapper), {})
+    own["TextIOWrapper"] = for_programs(io.TextIOWrapper, lambda _, *arguments: text(*arguments))
     vars(socket)["io"] = SimpleNamespace(**vars(io) | own)
