@@ -1,4 +1,4 @@
-# Runs tox for the oldest and the newest Python. At night, the tests draw new random examples.
+# Runs tox. At night, the tests draw new random examples.
 name: tests
 on:
   push:

@@ -1,7 +1,5 @@
 """A pending reply: lets a handler answer a request later, without a task."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, MutableMapping
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -35,7 +33,7 @@ class Supervised(Protocol):
 class ServingLife(Protocol):
     """The protocol of a life that owes replies; `kactors.actors.life.Life` implements it."""
 
-    sender: Sender
+    sender: "Sender"
     owed: dict[PendingReply[Any], None]
 
     @property

@@ -88,8 +88,6 @@ def _returns_only_literals(function: Callable[..., Any]) -> bool:
 
 def _returned_literals(function: Callable[..., Any]) -> Iterator[object]:
     for before, step in pairwise(dis.get_instructions(function)):
-        if step.opname == "RETURN_CONST":
-            yield step.argval
-        elif step.opname == "RETURN_VALUE":
+        if step.opname == "RETURN_VALUE":
             literal = before.opname in _LITERALS and not step.is_jump_target
             yield before.argval if literal else _COMPUTED

@@ -1,7 +1,5 @@
 """The reading end of a stream; see `kactors.actors.stream_writer` for how it works."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
@@ -91,7 +89,7 @@ class StreamReader[EventT]:
 
     def __init__(
         self,
-        streams: StreamTable,
+        streams: "StreamTable",
         number: int,
         source: Address,
         target: Address,

@@ -14,8 +14,6 @@ replies to them, in one message for all streams between the same two actors
 no message from the other side has arrived for too long. No event is ever skipped.
 """
 
-from __future__ import annotations
-
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
 
@@ -125,7 +123,7 @@ class StreamWriter[EventT]:
 
     def __init__(
         self,
-        streams: StreamTable,
+        streams: "StreamTable",
         key: StreamKey,
         source: Address,
         reader: Address,

@@ -129,7 +129,7 @@ def _passes_self_on(code: CodeType) -> bool:
     """Return whether code uses ``self`` as a whole, as ``asdict(self)`` does."""
     for load, use in pairwise(dis.get_instructions(code)):
         if load.opname.startswith(("LOAD_FAST", "LOAD_DEREF")):
-            # Since Python 3.13 one instruction may load two variables.
+            # One instruction may load two variables.
             names = list(load.argval) if isinstance(load.argval, tuple) else [load.argval]
             if "self" in (names[:-1] if use.opname.endswith(("_ATTR", "_METHOD")) else names):
                 return True

@@ -259,8 +259,6 @@ def test_scopes_and_timeouts_catch_only_their_own_cancellation(stage: Stage) -> 
 
 
 def test_a_scope_works_after_a_task_group_has_failed(stage: Stage) -> None:
-    """Before Python 3.13 such a group leaves its task marked as cancelled."""
-
     async def fail() -> None:
         await asyncio.sleep(0.001)
         raise KeyError

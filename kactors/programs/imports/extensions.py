@@ -94,7 +94,9 @@ class _OnceLoader(ExtensionFileLoader):
 
 def remember(module: object) -> None:
     """Take note of a module that was loaded before the first program, if it is an extension."""
-    loader: object = module.__loader__ if type(module) is ModuleType else None
+    if type(module) is not ModuleType:
+        return
+    loader: object = module.__loader__
     if type(loader) is ExtensionFileLoader:
         _loaded[loader.path] = module
 

@@ -105,7 +105,7 @@ class NetworkLoop(unix_events._UnixSelectorEventLoop, ABC):
         base_events.BaseEventLoop.__init__(self)  # the other bases would open a real socket pair
         self.process = process
         self._selector = _Selector(self)
-        self._unix_server_sockets: dict[Any, int] = {}  # from Python 3.13 on
+        self._unix_server_sockets: dict[Any, int] = {}
         self._transports: WeakValueDictionary[int, Any] = WeakValueDictionary()
 
     @abstractmethod

@@ -14,7 +14,6 @@ from functools import lru_cache
 from typing import Any, Final
 
 from kactors.programs.network.connection import CONNECT_RETRIES, Timeouts
-from kactors.system.platforms import IS_LINUX
 
 _LEVELS: Final = {
     "SO": socket.SOL_SOCKET,
@@ -61,10 +60,7 @@ _NAMES: Final = {
         ("SO_VM_", "SO_J1939", "IP_DEFAULT", "IP_MAX", "IP_PMTU", "IPV6_RTHDR_")
     )
 }
-if IS_LINUX:  # older Pythons lack these names
-    _NAMES[socket.IPPROTO_IP, 11] = "IP_RECVERR"
-    _NAMES[socket.IPPROTO_IPV6, 25] = "IPV6_RECVERR"
-elif keepalive := getattr(socket, "TCP_KEEPALIVE", 0):  # macOS
+if keepalive := getattr(socket, "TCP_KEEPALIVE", 0):  # macOS
     _NAMES[socket.IPPROTO_TCP, keepalive] = "TCP_KEEPIDLE"
 _NUMBER: Final = struct.Struct("i")
 _LINGER: Final = struct.Struct("ii")

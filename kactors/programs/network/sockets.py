@@ -463,7 +463,7 @@ class Socket:
     def sendmsg(
         self, sock: Any, buffers: Any, ancillary: Any = (), flags: int = 0, address: Any = None
     ) -> int:
-        """Send several buffers, as transports do from Python 3.12 on."""
+        """Send several buffers, as transports do."""
         if ancillary:
             self.table.refuse("ancillary data: use `sendto`")
         return self._send_to(sock, self._joined(sock, buffers), address, flags)

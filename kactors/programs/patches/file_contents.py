@@ -151,7 +151,7 @@ class RawMethod:
         if raw is None:
             return lambda *arguments: self.__get__(arguments[0], owner)(*arguments[1:])
         if (host := raw.__dict__.get("_host_files")) is None:
-            return self._original.__get__(raw, owner)  # Python 3.13 crashes without the class
+            return self._original.__get__(raw, owner)
         return partial(self._call, host, raw)
 
     def _call(self, host: HostFiles, raw: io.FileIO, *arguments: Any) -> Any:

@@ -141,7 +141,7 @@ class AsyncioCancelScope:
         native = state.native_requests()
         if native <= self._native_before:
             return True
-        # Before Python 3.13 a `TaskGroup` whose child has failed may never withdraw its request. So
+        # Code that catches a cancellation may never withdraw the request with `uncancel`. So
         # an earlier request counts only if its exception is still on its way.
         cause: BaseException | None = error
         while isinstance(cause, CancelledError):

@@ -146,7 +146,7 @@ class TlsStream:
     def _wrong_time(self) -> str:
         """Return why a certificate of the other side is not valid by the host's clock, if so."""
         host_now = current_host().clock.wall_ns() / 1e9
-        # Python 3.13 made this method public.
+        # The public method returns bytes, from which the dates would have to be parsed.
         for certificate in self._tls._sslobj.get_verified_chain() or ():  # type: ignore[attr-defined]
             info = certificate.get_info()
             begin, end = (ssl.cert_time_to_seconds(info[key]) for key in ("notBefore", "notAfter"))

@@ -1,7 +1,7 @@
 """Applies, deletes and watches objects as kubectl does."""
 
 from collections.abc import AsyncIterator
-from typing import Final, TypeVar
+from typing import Final
 
 from kactors.api.errors import AlreadyExists, Conflict, MalformedPatch, NotFound
 from kactors.api.meta import name_of, namespace_of, uid_of
@@ -20,9 +20,6 @@ from kactors.runtime import sleep
 CREATED: Final = "created"
 CONFIGURED: Final = "configured"
 UNCHANGED: Final = "unchanged"
-
-
-ResultT = TypeVar("ResultT")
 
 
 _TRIES_MAX: Final = 5
