@@ -1,6 +1,6 @@
 module store
 
-go 1.22
+go 1.27
 
 require (
 	front v0.0.0
