@@ -37,9 +37,10 @@ def open_descriptor(
     follow = not flags & (os.O_NOFOLLOW | os.O_EXCL)
     name = call.to_change(path, dir_fd, follow=follow) if flags & _WRITING else ""
     if name:
-        if flags & (os.O_TRUNC | os.O_EXCL):
-            is_unnamed = flags & os.O_DIRECTORY  # which is a part of Linux's O_TMPFILE
-            host.mirror.announce(DiskOperation.CREATE, f"{name}/(unnamed)" if is_unnamed else name)
+        if flags & os.O_DIRECTORY:  # which is a part of Linux's O_TMPFILE
+            host.mirror.announce(DiskOperation.CREATE, f"{name}/(unnamed)")
+        elif flags & (os.O_TRUNC | os.O_EXCL):
+            host.mirror.announce(DiskOperation.CREATE, name)
         elif flags & os.O_CREAT:
             host.mirror.announce_creation(name)
         with call.changing(path):
