@@ -12,6 +12,7 @@ from typing import Final
 from kactors.runtime.contexts import OWNER
 from kactors.runtime.live.backend import current_backend
 from kactors.runtime.live.host import LiveHost, until_resumed
+from kactors.system import platforms
 from kactors.transport.endpoint import join_endpoint
 from kactors.transport.streams.base import (
     MAX_BYTES,
@@ -166,9 +167,9 @@ class LiveStream(_OpenSocket):
         super().__init__(connected, resources)
         self._sending = self._sent_eof = False
         self.peer = _peer_address_text(connected)
-        with suppress(OSError, AttributeError):  # unix sockets have no options of TCP
+        with suppress(OSError):  # unix sockets have no options of TCP
             connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _UNSENT_BYTES_MAX)
+            connected.setsockopt(socket.IPPROTO_TCP, platforms.TCP_NOTSENT_LOWAT, _UNSENT_BYTES_MAX)
 
     def __repr__(self) -> str:
         return f"<stream to {self.peer}>"

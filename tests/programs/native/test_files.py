@@ -18,7 +18,7 @@ from kactors.programs import ProgramError
 from kactors.programs.native import disk_of, mounts
 from kactors.programs.native.elf import loader_paths
 from kactors.programs.native.installation import Installation
-from tests.programs.native.conftest import Run, needs_namespaces
+from tests.programs.native.conftest import SOURCES, Run, needs_namespaces
 
 pytestmark = needs_namespaces
 
@@ -448,8 +448,8 @@ def test_variables_may_be_paths_or_bytes_but_not_numbers(run):
 
 
 def test_a_read_with_rwf_nowait_does_not_wait(run):
-    code = "import os; os.preadv(os.pipe()[0], [bytearray(1)], -1, os.RWF_NOWAIT)"
-    program = run(f"env {sys.executable} -Sc '{code}'", seconds=1.0)
+    code = "import os, socket_facts; socket_facts.read_without_waiting(os.pipe()[0])"
+    program = run(f"env PYTHONPATH={SOURCES} {sys.executable} -Sc '{code}'", seconds=1.0)
 
     assert "[Errno " in program.output  # EAGAIN, or EOPNOTSUPP on older kernels
 

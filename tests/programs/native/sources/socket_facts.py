@@ -6,6 +6,7 @@ It uses only loopback addresses, so it also runs on plain Linux, in a new networ
 """
 
 import array
+import ctypes
 import errno
 import fcntl
 import os
@@ -434,9 +435,18 @@ def fact_a_write_goes_on_after_its_buffer_was_made_smaller():
     assert sender.send(b"x") == 1
 
 
+def read_without_waiting(descriptor):
+    """Call ``preadv2`` with ``RWF_NOWAIT``, which some builds of Python lack."""
+    buffer = ctypes.create_string_buffer(9)
+    vector = struct.pack("PN", ctypes.addressof(buffer), len(buffer))
+    libc, nowait = ctypes.CDLL(None, use_errno=True), 8
+    if libc.preadv2(descriptor, vector, 1, ctypes.c_long(-1), nowait) < 0:
+        raise OSError(ctypes.get_errno(), "preadv2")
+
+
 def fact_a_read_with_rwf_nowait_does_not_wait():
     for end in (*pair(), bound(kind=SOCK_DGRAM), *socket.socketpair()):
-        assert error_of(os.preadv, end.fileno(), [bytearray(9)], -1, os.RWF_NOWAIT) == errno.EAGAIN
+        assert error_of(read_without_waiting, end.fileno()) == errno.EAGAIN
 
 
 def fact_a_local_socket_may_have_a_timeout_of_centuries():
