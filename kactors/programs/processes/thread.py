@@ -58,6 +58,8 @@ _READINGS_PER_EMPTY_SLEEP: Final = 10
 """A ``sleep(0)`` counts as this many further readings."""
 _UNWINDINGS_MAX: Final = 1000
 """A killed thread that has caught `GreenletExit` this many times is abandoned."""
+_ABANDONED: Final[list[greenlet]] = []
+"""Their greenlets, which the garbage collector would resume with another `GreenletExit`."""
 _SLOWDOWN_MAX: Final = 256
 """The largest factor by which readings become slower while a thread keeps polling the clock."""
 _READING_SECONDS: Final = 0.000_000_1
@@ -398,6 +400,7 @@ class ProgramThread:
         if self._unwindings > _UNWINDINGS_MAX and self._greenlet:
             self._code_has_ended = self._is_abandoned = True
             self.process.preemption.stop()
+            _ABANDONED.extend((self._greenlet, getcurrent()))
             self._switch_out()
         raise GreenletExit
 
