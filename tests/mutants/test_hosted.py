@@ -73,7 +73,7 @@ SUCCESSIONS = {
     ),
     "a vote is sent before it is saved": (
         Edit("kactors.raft.election", "answer_vote", "raft.promise(", "raft.send("),
-        103,
+        116,
         "a vote that a member has sent",
     ),
     "a leader counts its unsaved entries": (
