@@ -70,6 +70,7 @@ def _start() -> None:
 
     def write() -> None:
         signal.setitimer(signal.ITIMER_PROF, 0)
+        sample(signal.SIGPROF, None)  # on a busy machine, the last signal may be long ago
         seconds["other threads: huge pages and syncs"] = time.process_time() - time.thread_time()
         Path(__file__).with_name(RESULT).write_text(json.dumps(seconds), encoding="utf-8")
 
