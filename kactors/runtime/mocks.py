@@ -30,6 +30,7 @@ _WATCHED: Final = f"""
     {_LOADED} {_COPIED} _io _posixsubprocess _signal _threading_local asyncio.base_events
     asyncio.selector_events asyncio.tasks atexit builtins concurrent.futures._base pathlib
     concurrent.futures.thread importlib.machinery platform queue socketserver sqlite3 weakref
+    pathlib._os
 """.split()
 _OF_FILES: Final = ("posix", "io", "_io")
 _ABSENT: Final[Any] = object()
