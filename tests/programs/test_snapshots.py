@@ -7,6 +7,7 @@ from types import ModuleType
 import pytest
 
 from kactors.programs.imports.snapshots import Snapshot
+from kactors.programs.patches import install
 
 LIBRARY = """
 import abc, collections, functools, io, itertools, random, threading, weakref
@@ -58,6 +59,7 @@ next(steps := two_steps())
 @pytest.fixture
 def library():
     """Return the variables of a new library, and its snapshot."""
+    install()  # as in a simulation, whichever test has run before
     gc.freeze()  # as for programs, so that collections are quick
     older, module = gc.get_objects(), ModuleType("library")
     exec(LIBRARY, vars(module))

@@ -12,7 +12,6 @@ A change that cannot be undone spoils the snapshot, and its modules are then not
 """
 
 import _abc  # type: ignore[import-not-found]
-import _thread
 import ctypes
 import gc
 import io
@@ -30,6 +29,8 @@ from random import Random
 from types import CellType, FunctionType, MemberDescriptorType, ModuleType
 from typing import Any, Final, NamedTuple
 from weakref import ReferenceType
+
+from kactors.programs.processes.real_locks import RealLock
 
 _ABSENT: Final = object()
 _CACHED_FUNCTION: Final[Any] = type(cache(len))
@@ -296,8 +297,8 @@ def hidden_state_reader(one: Any) -> Callable[[Any], object] | None:
         return lambda generator: generator.gi_frame and generator.gi_frame.f_lasti
     if issubclass(kind, Random):
         return Random.getstate
-    if kind is _thread.LockType:
-        return _thread.LockType.locked
+    if kind is RealLock:
+        return RealLock.locked
     if issubclass(kind, io.StringIO | io.BytesIO):
         return lambda file: file.closed or (file.tell(), file.getvalue())
     if kind.__module__ == "builtins" and hasattr(kind, "__length_hint__"):
