@@ -15,6 +15,7 @@ from mimetypes import suffix_map
 
 number, empty, items, names, nested = 1, {}, [1], {"a", "b"}, ({"deep": [[]]},)
 ordered, queue = collections.OrderedDict(a=1, b=2), collections.deque([1])
+colliding = {7, 15}  # filling a set in its own order reverses these
 pair, flags = ([], [1]), {"a": True}
 known, local = weakref.WeakValueDictionary(), threading.local()
 counter, generator, lock = itertools.count(), random.Random(1), threading.Lock()
@@ -71,6 +72,7 @@ def library():
 @pytest.mark.parametrize(
     ("change", "fact"),
     [
+        ("colliding.add(1)", "colliding == {7, 15}"),
         ("number = True", "number is not True"),
         ("del number; added = 1", "number == 1 and 'added' not in globals()"),
         ("first = empty; empty = {}; del first; empty[1] = 2", "not empty"),

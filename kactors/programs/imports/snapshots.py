@@ -93,6 +93,10 @@ class Snapshot:
         self._hidden = [(one, read, read(one)) for key, one in pairs if (read := readers[key])]
         self._kinds = {key: _kind_of(type(one)) for key, one in kinds.items()}
         self._saved = [self._kinds[key].save(one) for key, one in pairs]
+        # The order of a set depends on how it was filled, so it gets that of a restored one.
+        for one, saved in zip(objects, self._saved, strict=True):
+            if issubclass(type(one), set):
+                _refill(set, one, saved[0])
         # The dictionary of a class has to be changed through the class, which caches its entries.
         classes = [one for one in objects if issubclass(type(one), type)]
         self._classes = {id(gc.get_referents(vars(one))[0]): one for one in classes}
@@ -203,8 +207,6 @@ def _created(
                 owned += one.__dict__, one.__annotations__
             elif kind.__dictoffset__ and not is_class:
                 owned.append(_attributes(one))
-            if issubclass(kind, set):
-                _refill(set, one, list(set.__iter__(one)))  # into the order of a restored one
             if kind is _CACHED_FUNCTION and (size := one.cache_info()).maxsize is not None:
                 # Only the entries, which come first; the dictionary has to agree with a list in C.
                 pending += gc.get_referents(one)[: _OF_CACHE_ENTRY * size.currsize]
