@@ -1,11 +1,14 @@
 """Code in C tells simulated threads apart, and stuck or misconfigured programs are reported."""
 
+import _thread
 import shutil
 import socket
 import sys
+import threading
 import time
 import warnings
 from textwrap import dedent
+from unittest import mock
 
 import attrs
 import pytest
@@ -182,3 +185,11 @@ def test_a_copy_of_a_shared_package_is_a_warning_only_if_it_differs(run, tmp_pat
     assert run("", PYTHONPATH=str(copy.parent)) == ("", "")
     (copy / "validators.py").write_text("")
     assert "shares the attrs" in run("", PYTHONPATH=str(copy.parent))[1]
+
+
+def test_the_class_of_locks_stays_usable_for_mocks_and_checkers(run):
+    run("")
+
+    assert type(threading.Lock()) is _thread.LockType
+    with mock.MagicMock(spec=threading.Lock):
+        assert mock.Mock(spec=threading.Lock).acquire()

@@ -12,6 +12,7 @@ A change that cannot be undone spoils the snapshot, and its modules are then not
 """
 
 import _abc  # type: ignore[import-not-found]
+import _thread
 import ctypes
 import gc
 import io
@@ -29,8 +30,6 @@ from random import Random
 from types import CellType, FunctionType, MemberDescriptorType, ModuleType
 from typing import Any, Final, NamedTuple
 from weakref import ReferenceType
-
-from kactors.programs.processes.real_locks import RealLock
 
 _ABSENT: Final = object()
 _CACHED_FUNCTION: Final[Any] = type(cache(len))
@@ -93,7 +92,7 @@ class Snapshot:
         self._hidden = [(one, read, read(one)) for key, one in pairs if (read := readers[key])]
         self._kinds = {key: _kind_of(type(one)) for key, one in kinds.items()}
         self._saved = [self._kinds[key].save(one) for key, one in pairs]
-        # The order of a set depends on how it was filled, so it gets that of a restored one.
+        # The order of a set depends on how it was filled, so refill it now, as a restore will.
         for one, saved in zip(objects, self._saved, strict=True):
             if issubclass(type(one), set):
                 _refill(set, one, saved[0])
@@ -299,8 +298,8 @@ def hidden_state_reader(one: Any) -> Callable[[Any], object] | None:
         return lambda generator: generator.gi_frame and generator.gi_frame.f_lasti
     if issubclass(kind, Random):
         return Random.getstate
-    if kind is RealLock:
-        return RealLock.locked
+    if kind is _thread.LockType:
+        return _thread.LockType.locked
     if issubclass(kind, io.StringIO | io.BytesIO):
         return lambda file: file.closed or (file.tell(), file.getvalue())
     if kind.__module__ == "builtins" and hasattr(kind, "__length_hint__"):

@@ -1,5 +1,6 @@
 """Locks and queues of programs, which block in virtual time."""
 
+import _thread
 import io
 import queue
 import socket
@@ -131,11 +132,15 @@ class _Either(type):
 class _Lock(metaclass=_Either):
     """Replaces `threading.Lock`; a class like the original, for use in annotations."""
 
-    kinds = (type(_allocate()), ProgramLock)
+    kinds = (_thread.LockType, ProgramLock)
 
     def __new__(cls) -> Any:
         """Return a simulated lock for programs and their modules; otherwise a real one."""
         return real_locks.note(_allocate()) if _is_outside() else ProgramLock()
+
+
+for _name in ("acquire", "release", "locked", "__enter__", "__exit__"):
+    setattr(_Lock, _name, getattr(_thread.LockType, _name))  # for `Mock(spec=threading.Lock)`
 
 
 def _new_inner_lock() -> Any:
@@ -224,7 +229,7 @@ def _with_locks(base: Any) -> Any:
     }
     locked = type(base.__name__, (_SocketFile, base), methods)
 
-    def new_file(_thread: object, raw: socket.SocketIO, *arguments: Any) -> Any:
+    def new_file(_: object, raw: socket.SocketIO, *arguments: Any) -> Any:
         file = locked(raw, *arguments)
         if base is io.BufferedRWPair:
             file.raw = raw  # as the other classes have it
@@ -232,6 +237,12 @@ def _with_locks(base: Any) -> Any:
         return file
 
     return for_programs(base, new_file)
+
+
+def keep_lock_type() -> None:
+    """Give the class of real locks its names in `_thread` back, by which blockbuster finds it."""
+    real = _Lock.kinds[0]
+    vars(_thread).update(LockType=real, lock=real)
 
 
 def replace_c_locks() -> None:

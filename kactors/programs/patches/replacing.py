@@ -128,6 +128,7 @@ def _install_others() -> None:
     namespace: Any = threading
     namespace.local = _threading_local.local
     chance.replace_defaults()
+    locks.keep_lock_type()
     locks.replace_c_locks()
 
 

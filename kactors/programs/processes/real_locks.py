@@ -10,10 +10,8 @@ from collections.abc import Callable
 from typing import Any, Final
 
 _REENTRANT: Final[Any] = _thread.RLock
-RealLock: Final = _thread.LockType
-"""The class of real locks; the patches replace all its other names."""
-_KINDS: Final = (RealLock, _REENTRANT)
-acquire_real: Final[Callable[..., bool]] = RealLock.acquire
+_KINDS: Final = (_thread.LockType, _REENTRANT)
+acquire_real: Final[Callable[..., bool]] = _thread.LockType.acquire
 """The method without mocks, such as blockbuster's, which may themselves need a simulated lock."""
 _known: Final[set[weakref.ref[Any]]] = set()
 
