@@ -42,7 +42,7 @@ ST_NOEXEC: Final[int] = getattr(os, "ST_NOEXEC", 0)
 AF_NETLINK: Final[int] = getattr(socket, "AF_NETLINK", 0)
 
 TCP_NOTSENT_LOWAT: Final[int] = getattr(socket, "TCP_NOTSENT_LOWAT", 25)
-"""A Python that was built with old headers of Linux, as those of conda are, lacks the name."""
+"""25 is the value on Linux, where a Python that was built with old headers lacks the name."""
 
 WRITING_FUNCTIONS: Final = ("write", "eventfd_write") if IS_LINUX else ("write",)
 """The functions of `os` that write to a descriptor."""

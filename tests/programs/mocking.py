@@ -80,7 +80,8 @@ def mocked(chosen: list[Any], style: str) -> Iterator[set[str]]:
         def spy(*arguments: Any, **options: Any) -> Any:
             frame: Any = sys._getframe(1)
             while frame.f_globals["__name__"].partition(".")[0] in PASSING_ON:
-                # These belong to the program's arguments. A path's `__fspath__` is its `__str__`.
+                # These belong to the program's arguments. A path's `__fspath__` is its `__str__`,
+                # so this also excuses `str` of a path that the simulation has made itself.
                 if frame.f_code.co_name in {"opener", "__str__"}:
                     break
                 frame = frame.f_back

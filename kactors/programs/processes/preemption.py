@@ -307,7 +307,7 @@ def _is_point(frame: FrameType, event: str, argument: object) -> bool:
     if event in {"c_call", "c_exception"}:
         return False
     if event == "c_return":
-        # Replay files number the points, and do not count calls of these two.
+        # These two are left out, so that the points in existing replay files keep their numbers.
         return _is_users(frame) and argument is not locals and argument is not vars
     if event == "call":
         return _is_users(frame) or (frame.f_code.co_name in _ENTRIES and _is_operation(frame))

@@ -59,7 +59,9 @@ _READINGS_PER_EMPTY_SLEEP: Final = 10
 _UNWINDINGS_MAX: Final = 1000
 """A killed thread that has caught `GreenletExit` this many times is abandoned."""
 _ABANDONED: Final[list[greenlet]] = []
-"""Their greenlets, which the garbage collector would resume with another `GreenletExit`."""
+"""The greenlets of abandoned threads. They and their worlds stay in memory, because the garbage
+collector would resume them with another `GreenletExit`.
+"""
 _SLOWDOWN_MAX: Final = 256
 """The largest factor by which readings become slower while a thread keeps polling the clock."""
 _READING_SECONDS: Final = 0.000_000_1
