@@ -52,7 +52,7 @@ def lay_out(root: Path, packages: tuple[str, ...]) -> None:
     (root / "tmp").chmod(0o1777)
     (root / "etc").mkdir()
     (root / "etc/passwd").write_text(USERS)
-    names = []
+    names = ["/etc/ld.so.cache"]  # by which programs find libraries outside the usual folders
     for package in packages:
         listed = output_of("dpkg-query", "--listfiles", package).splitlines()
         if not listed:
