@@ -156,14 +156,15 @@ def begin(kind, plans, method=None, timeout=LONG, **options):
         return (stub.future if kind.endswith("unary") else stub)(request, timeout, **options), kind
     return run(call_on_loop(stub, request, timeout=timeout, **options)), kind
 
-def status(call):
+def status(call, knows_initial=True):
     code, details = do(call.code), do(call.details)
     if code in (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED):
         return code.name, "failed to connect to all addresses" in details and "connect"
     if code is Code.CANCELLED or re.search("larger than max|deserializing response", details):
         # Whether metadata have arrived is a race.
         return code.name, re.sub(r"^Stream removed \((.*)\)$", r"\1", details)
-    return code.name, details, pairs(do(call.initial_metadata)), pairs(do(call.trailing_metadata))
+    initial = pairs(do(call.initial_metadata)) if knows_initial else None
+    return code.name, details, initial, pairs(do(call.trailing_metadata))
 
 def short(message):
     return len(message) if message and len(message) > 200 else message
@@ -184,7 +185,10 @@ def outcome(begun, most=99):
         end = attempt(lambda: responses.append(short(call.result())))
     else:
         end = attempt(lambda: [responses.append(short(message)) for message in call] and None)
-    return responses[:most], end or None, status(call), call.done(), call.cancelled()
+    # grpc.aio drops the initial metadata of a stream if it sees the status first. Only a response,
+    # which holds the status back until it is read, prevents that race.
+    knows_initial = api is grpc or kind.endswith("unary") or bool(responses)
+    return responses[:most], end or None, status(call, knows_initial), call.done(), call.cancelled()
 
 def call(*arguments, **options):
     return outcome(begin(*arguments, **options))
