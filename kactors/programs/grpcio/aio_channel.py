@@ -235,9 +235,7 @@ class _AioCall:
         await self._until(self._call.is_sent)
 
     def _start_with(self, request: bytes, metadata: Any) -> None:
-        message = _checked(request)
-        self._call.start(metadata, wait_for_ready=self._waits, request=message)
-        self._call.send(message)
+        self._call.start(metadata, wait_for_ready=self._waits, request=_checked(request))
         self._call.end_output()
 
     async def _response(self) -> bytes | None:

@@ -95,16 +95,16 @@ def _start_batch(call: Any, operations: Iterable[Any], queue: Queue, tag: object
     """Start operations, in the order of the protocol; put an event into a queue after the last."""
     by_kind = {operation.type(): operation for operation in operations}
     sending = by_kind.get(_KINDS.send_message)
-    if (headers := by_kind.get(_KINDS.send_initial_metadata)) is None:
-        pass
-    elif isinstance(call, ClientCall):
+    message = None if sending is None else sending._message
+    headers = by_kind.get(_KINDS.send_initial_metadata)
+    if headers is not None and isinstance(call, ClientCall):
         waits = bool(headers._flags & cygrpc.InitialMetadataFlags.wait_for_ready)
-        request = b"" if sending is None else sending._message
-        call.start(headers._initial_metadata, wait_for_ready=waits, request=request)
+        call.start(headers._initial_metadata, wait_for_ready=waits, request=message)
     else:
-        call.send_metadata(headers._initial_metadata)
-    if sending is not None:
-        call.send(sending._message)
+        if headers is not None:
+            call.send_metadata(headers._initial_metadata)
+        if message is not None:
+            call.send(message)
     if _KINDS.send_close_from_client in by_kind:
         call.end_output()
     if (status := by_kind.get(_KINDS.send_status_from_server)) is not None:

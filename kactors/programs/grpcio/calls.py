@@ -256,20 +256,22 @@ class ClientCall(Call):
         seconds = math.inf if deadline is None else deadline - self.engine.wall_time()
         self._due = self.engine.process.monotonic() + seconds
 
-    def start(self, metadata: Any, *, wait_for_ready: bool, request: bytes = b"") -> None:
+    def start(self, metadata: Any, *, wait_for_ready: bool, request: bytes | None = None) -> None:
         """Send the headers as soon as the channel has a connection.
 
         Args:
-            request: the only request of the call, which the caller sends next. If it is too
-                large, the server does not even get the headers.
+            request: the only request of the call, which is sent with the headers. If it is too
+                large, the server does not even get them.
         """
-        self._headers, self._request = self._encode(metadata), request
+        self._headers, self._request = self._encode(metadata), request or b""
         self.waits_for_ready = wait_for_ready
         if (seconds := self._due - self.engine.process.monotonic()) <= 1e-6:
             self._expire()
         elif self.status is None:
             self._set_timeout(seconds)
             self._channel.add(self)
+        if request is not None:
+            self.send(request)
 
     def open(self, link: Link) -> None:
         """Begin the stream, and send what has waited for it."""
