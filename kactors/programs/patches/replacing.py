@@ -1,5 +1,6 @@
 """Replaces functions of the standard library for programs, under all their names."""
 
+import _thread
 import _threading_local
 import sys
 import threading
@@ -116,6 +117,7 @@ def _install_others() -> None:
         locks,
         ordering,
         signals,
+        socket_files,
         sockets,
         threads,
     )
@@ -128,8 +130,7 @@ def _install_others() -> None:
     namespace: Any = threading
     namespace.local = _threading_local.local
     chance.replace_defaults()
-    locks.keep_lock_type()
-    locks.replace_c_locks()
+    socket_files.replace_makefile()
 
 
 class _Unbound(staticmethod):  # type: ignore[type-arg]  # generic only in the stubs
@@ -165,5 +166,9 @@ def _replace_imported(known: dict[int, Any]) -> None:
             continue
         for name, value in tuple(getattr(module, "__dict__", {}).items()):
             replacement = known.get(id(value))
-            if replacement is not None:
-                setattr(module, name, replacement)
+            if replacement is None:
+                continue
+            # Libraries such as blockbuster find the class of real locks by these names.
+            if module is _thread and name in {"LockType", "lock"}:
+                continue
+            setattr(module, name, replacement)
