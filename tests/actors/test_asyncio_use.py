@@ -195,3 +195,17 @@ def test_a_lazy_proxy_is_not_resolved() -> None:
     proxy = type("Proxy", (), {"__class__": property(lambda _: 1 / 0)})()
 
     assert find_use(lambda: proxy) is Use.NOTHING
+
+
+@pytest.mark.parametrize(
+    ("statement", "use"),
+    [
+        ("import asyncio as thing", Use.ASYNCIO),
+        ("from asyncio import sleep as thing", Use.ASYNCIO),
+        ("import what_is_not_installed as thing", Use.NOTHING),
+    ],
+)
+def test_asyncio_is_found_behind_a_lazy_import(statement, use):
+    namespace = {"__name__": "users"}
+    exec(f"lazy {statement}\ndef work(): thing", namespace)
+    assert find_use(namespace["work"]) is use

@@ -1,6 +1,7 @@
 """Clocks, chance and names are those of the program's host."""
 
 import asyncio
+import ctypes
 import os
 import random
 import secrets
@@ -185,3 +186,45 @@ def test_a_program_trusts_the_authorities_of_its_environment(world: World, tmp_p
     world.hosts["b"].run_program(main, environment={"SSL_CERT_FILE": str(authority)})
     world.run_for(1.0)
     assert sorted(known) == [0, 1]
+
+
+@pytest.mark.parametrize("as_program", [True, False])
+@pytest.mark.parametrize(
+    ("name", "arguments"),
+    [
+        ("uuid1", (1, 2)),
+        ("uuid6", ()),
+        ("uuid7", ()),
+    ],
+)
+def test_identifiers_of_one_instant_ascend_and_repeat_with_the_seed(name, arguments, as_program):
+    async def main(*_):
+        return [getattr(uuid, name)(*arguments) for _ in range(5)]
+
+    def simulate():
+        with World(seed=1) as world:
+            world.add_host("a")
+            return run(world, main) if as_program else world.call("a", main)
+
+    first = simulate()
+    assert first == sorted(set(first))
+    assert first == simulate()
+
+
+def test_reloading_the_environment_does_not_bring_that_of_the_machine(world):
+    async def main():
+        before = dict(os.environ)
+        os.reload_environ()
+        return os.environ == before
+
+    assert run(world, main)
+
+
+def test_clearing_the_environment_leaves_that_of_the_machine(world, monkeypatch):
+    async def main():
+        os.environ.clear()
+        return dict(os.environ)
+
+    monkeypatch.setenv("COLOUR", "red")
+    assert run(world, main) == {}
+    assert ctypes.CDLL(None).getenv(b"COLOUR")

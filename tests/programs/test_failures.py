@@ -1,9 +1,11 @@
 """A program that dies unnoticed fails the test, with its output."""
 
 import asyncio
+import os
 import signal
 import sys
 import time
+from concurrent import futures
 from contextlib import suppress
 from pathlib import Path
 from types import ModuleType
@@ -13,9 +15,11 @@ import pytest
 
 from kactors.actors import World
 from kactors.faults import UntestedWarning
+from kactors.forks.forked_process import in_copy
 from kactors.programs import ProgramError
 from kactors.programs.current import current
 from kactors.programs.processes import blocked
+from kactors.system import platforms
 
 SERVER = """
 import argparse, asyncio
@@ -175,3 +179,18 @@ def test_only_a_debugger_may_wait_in_real_time(world: World, module: str, status
 def test_a_malformed_program_is_refused(world: World, program: Any) -> None:
     with pytest.raises(ProgramError, match=r"No closing quotation|is no program"):
         world.hosts["a"].run_program(program)
+
+
+def test_a_copy_of_a_process_with_threads_gives_no_warning(recwarn):
+    with futures.ThreadPoolExecutor() as pool:
+        pool.submit(int)
+        assert in_copy(int) == 0
+    assert not recwarn.list
+
+
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="only Linux lists the threads")
+def test_the_thread_that_watches_programs_is_gone_before_a_fork():
+    for _ in range(50):
+        blocked.watch()
+        blocked._WATCH.end()
+        assert not os.access(f"/proc/self/task/{blocked._WATCH.native_id}", os.F_OK)

@@ -39,6 +39,7 @@ from kactors.faults import (
 from kactors.programs import ProgramError
 from kactors.programs.current import current
 from tests.programs.executables import need_executables
+from tests.programs.running import run
 
 STATE = Path("/var/lib/kactors-test/state")
 
@@ -757,3 +758,30 @@ def test_a_synced_named_pipe_is_still_one_after_a_power_failure() -> None:
         host.machine.restart()
         world.run_for(1)
     assert seen == [True, True]
+
+
+def test_a_path_is_copied_on_the_host(world):
+    async def main():
+        Path("/data/one").copy("/data/other", preserve_metadata=True)
+
+    world.hosts["a"].files.write("/data/one", b"content")
+    run(world, main)
+    assert world.hosts["a"].files.read("/data/other") == b"content"
+
+
+@pytest.mark.skipif(not hasattr(os, "splice"), reason="needs Linux")
+@pytest.mark.parametrize(
+    "copy",
+    [
+        lambda source, target: os.splice(source, target, 0),
+        lambda source, target: os.splice(src=source, dst=target, count=0),
+    ],
+)
+def test_the_kernel_does_not_copy_past_the_simulated_disk(world, copy):
+    async def main():
+        with Path("/data/one").open("rb") as source, Path("/data/other").open("wb") as target:
+            copy(source.fileno(), target.fileno())  # Linux accepts any files for 0 bytes.
+
+    world.hosts["a"].files.write("/data/one", b"content")
+    with pytest.raises(OSError, match="Invalid argument"):
+        run(world, main)

@@ -20,6 +20,7 @@ import pytest
 
 from kactors.actors import World
 from kactors.errors import UntestedWarning
+from tests.programs.running import run
 
 _numbers = count()
 _IMPORTS = "import functools, os, random, socket, threading, time, uuid\n"
@@ -262,3 +263,26 @@ def test_sets_and_counters_of_the_standard_library_repeat(function: Callable[[],
     first = result_of(order)
     assert first
     assert [result_of(order), result_of(order)] == [first, first]
+
+
+def test_eager_tasks_start_at_once_and_have_hashes_that_repeat(world):
+    async def main():
+        started = []
+
+        async def work():
+            started.append(asyncio.current_task())
+            await asyncio.sleep(1)
+
+        asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory)
+        tasks = [asyncio.create_task(work()) for _ in range(3)]
+        assert started == tasks
+        return [hash(task) - hash(tasks[0]) for task in reversed(tasks)]
+
+    assert run(world, main) == [2, 1, 0]
+
+
+def test_a_single_task_can_be_eager(world):
+    async def main():
+        return asyncio.create_task(asyncio.Lock().acquire(), eager_start=True).done()
+
+    assert run(world, main)

@@ -148,3 +148,37 @@ def test_an_error_in_a_blocking_function_comes_back(world: World) -> None:
         return str(caught.value)
 
     assert "zero" in run(world, main)
+
+
+@pytest.mark.parametrize("method", ["close_clients", "abort_clients"])
+def test_a_server_ends_its_connections_and_only_closing_sends_the_rest(world, method):
+    size, writers = 8_000_000, []
+
+    async def main():
+        server = await asyncio.start_server(lambda _, writer: writers.append(writer), port=80)
+        reader, writer = await asyncio.open_connection("a", 80)
+        await asyncio.sleep(1)
+        writers[0].write(bytes(size))
+        server.close()
+        getattr(server, method)()
+        received = await reader.read()
+        await server.wait_closed()
+        writer.close()
+        return len(received)
+
+    assert (run(world, main) == size) == (method == "close_clients")
+
+
+def test_a_server_that_is_cancelled_closes_its_connections(world):
+    writers = []
+
+    async def main():
+        server = await asyncio.start_server(lambda _, writer: writers.append(writer), port=80)
+        reader, writer = await asyncio.open_connection("a", 80)
+        with pytest.raises(TimeoutError):
+            async with server, asyncio.timeout(1):
+                await server.serve_forever()
+        assert await reader.read() == b""
+        writer.close()
+
+    run(world, main)

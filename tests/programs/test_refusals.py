@@ -8,7 +8,9 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Callable
+from concurrent import futures
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +19,7 @@ import pytest
 from kactors.actors import World
 from kactors.actors.live_world import LiveWorld
 from kactors.programs import ProgramError
+from kactors.programs.errors import NotSimulated
 from kactors.programs.imports import modules
 from kactors.runtime import live
 from kactors.transport.memory import MemoryHub
@@ -192,3 +195,35 @@ def test_a_program_that_really_waits_is_interrupted_and_told_what_to_do(world: W
 
     assert f"has waited for five real seconds in {__file__}:" in str(program.exits[0].error)
     assert "wait with asyncio" in str(program.exits[0].error)
+
+
+@pytest.mark.parametrize(
+    ("module", "name", "advice"),
+    [
+        (os, "timerfd_create", "call_later"),
+        (os, "chroot", "leave this call out"),
+        (os, "setns", "leave this call out"),
+        (os, "unshare", "leave this call out"),
+        (time, "clock_settime", "ClockJump"),
+        (time, "clock_settime_ns", "ClockJump"),
+    ],
+)
+def test_a_call_that_would_reach_the_real_kernel_is_refused(world, module, name, advice):
+    async def main():
+        getattr(module, name)()  # Without arguments, the original would only raise a TypeError.
+
+    if not hasattr(module, name):
+        pytest.skip("this Python lacks it")
+    with pytest.raises(NotSimulated, match=f"{name}.*{advice}"):
+        run(world, main)
+
+
+def test_other_interpreters_are_refused(world):
+    async def main(_):
+        with pytest.raises(NotSimulated, match="another interpreter"):
+            importlib.import_module("concurrent.interpreters").create().close()
+        with pytest.raises(NotSimulated, match="another interpreter"):
+            await asyncio.get_running_loop().run_in_executor(pool, int)
+
+    with futures.InterpreterPoolExecutor() as pool:
+        world.call("a", main)

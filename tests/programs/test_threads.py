@@ -10,7 +10,9 @@ import socket
 import threading
 import time
 import urllib.request
+from concurrent import futures
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import ContextVar, copy_context
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
@@ -391,3 +393,25 @@ def test_threads_and_pools_are_numbered_in_each_process_anew(world):
             return threading.Thread().name, pool.submit(threading.current_thread).result().name
 
     assert run(world, main) == run(world, main) == ("Thread-1", "ThreadPoolExecutor-0_0")
+
+
+COLOUR = ContextVar("colour", default="none")
+
+
+def test_a_thread_runs_in_the_context_that_it_is_given(world):
+    async def main():
+        context = copy_context()
+        thread = threading.Thread(target=COLOUR.set, args=("red",), context=context)
+        thread.start()
+        thread.join()
+        return context.get(COLOUR)
+
+    assert run(world, main) == "red"
+
+
+def test_a_pool_from_outside_of_the_world_keeps_its_initializer(world):
+    async def main(_):
+        return await asyncio.get_running_loop().run_in_executor(pool, COLOUR.get)
+
+    with futures.ThreadPoolExecutor(initializer=COLOUR.set, initargs=("red",)) as pool:
+        assert world.call("a", main) == "red"
