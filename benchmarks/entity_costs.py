@@ -103,7 +103,7 @@ def alternate(what: str, unit: str, measures: Mapping[str, Measure], rounds: int
             unit,
             median(theirs),
             name,
-            median(map(truediv, theirs, ours, strict=False)),
+            median(map(truediv, theirs, ours, strict=True)),
         )
         for name, theirs in others
     ] or [Row(what, median(ours), unit)]

@@ -94,7 +94,7 @@ def _changed(owner: Any) -> Iterator[tuple[str, Any]]:
     """Yield what has been replaced or deleted in a module or a class, except for its variables."""
     originals, present = _originals[owner], vars(owner).copy()
     if len(present) == len(originals) and all(
-        map(is_, present.values(), originals.values(), strict=False)
+        map(is_, present.values(), originals.values(), strict=True)
     ):
         return
     for name in originals | present:

@@ -436,7 +436,7 @@ def test_a_gap_is_blamed_on_the_difference_between_two_versions(old, new, impact
     found = [one.title for one in diagnose_upgrades(trial_of(new, impact, old=old))]
 
     assert len(found) == len(titles)
-    assert all(map(str.startswith, found, titles, strict=False))
+    assert all(map(str.startswith, found, titles, strict=True))
 
 
 @pytest.mark.parametrize(("unending", "causes"), [(True, []), (False, ["no-overlap"])])

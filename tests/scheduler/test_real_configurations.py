@@ -88,7 +88,7 @@ def ours(config):
     if faults := [*tolerated_faults(config)]:
         return str(faults)
     profiles = SchedulerConfig.from_object(config).profiles
-    return [*map(plugins_of, frameworks, profiles, strict=False)], [*map(arguments_of, frameworks)]
+    return [*map(plugins_of, frameworks, profiles, strict=True)], [*map(arguments_of, frameworks)]
 
 
 def theirs(config, folder):

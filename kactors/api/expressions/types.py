@@ -288,7 +288,7 @@ def _is_less_specific(first: Type, other: Type) -> bool:
         return (
             first.name == other.name
             and len(first.parameters) == len(other.parameters)
-            and all(map(_is_less_specific, first.parameters, other.parameters, strict=False))
+            and all(map(_is_less_specific, first.parameters, other.parameters, strict=True))
         )
     return first.kind == "type" or first == other
 

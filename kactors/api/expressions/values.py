@@ -249,7 +249,7 @@ def set_key(item: Any) -> tuple[type, Any]:
 
 def _equal_items(left: list[Any], right: list[Any]) -> bool:
     if not isinstance(left, SetList | CorrelatedList):
-        return all(map(equal, left, right, strict=False))
+        return all(map(equal, left, right, strict=True))
     key_of = set_key if isinstance(left, SetList) else left.key_of
     items, keys = {key_of(item): item for item in left}, [key_of(item) for item in right]
     # Earlier releases take [1, 2] to equal [1, 1], since they only look up the items on the right.

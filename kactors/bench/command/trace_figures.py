@@ -328,7 +328,7 @@ def as_text(comparison: Comparison) -> str:
         rows.append([f"  {figure.name}", *(cell_text(cell, figure.unit) for cell in values)])
     first, *widths = (max(map(len, column)) for column in zip(*rows, strict=True))
     lines = [
-        "   ".join([label.ljust(first), *map(str.rjust, texts, widths, strict=False)]).rstrip()
+        "   ".join([label.ljust(first), *map(str.rjust, texts, widths, strict=True)]).rstrip()
         for label, *texts in rows
     ]
     title = f"{comparison.trace.title}: {workload_text(comparison)}"

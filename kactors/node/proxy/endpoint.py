@@ -80,7 +80,7 @@ def endpoints_of(
         if (
             port == (port_name, protocol)
             and len(known) == len(given)
-            and all(map(is_, known, given, strict=False))
+            and all(map(is_, known, given, strict=True))
         ):
             return parsed
     parsed = _parse_slices(given, port_name, protocol)

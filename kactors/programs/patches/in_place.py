@@ -109,7 +109,7 @@ def change(function: BuiltinFunctionType, replacement: Callable[..., Any]) -> No
         nonlocal other
         new, other = other, [getattr(fields, name) for name in _CHANGED]
         # Not a loop in Python, within which another thread could call the half-changed function.
-        any(map(partial(setattr, fields), _CHANGED, new, strict=False))
+        any(map(partial(setattr, fields), _CHANGED, new, strict=True))
 
     _apply(function, exchange)
 

@@ -139,7 +139,7 @@ def _contains(found: Any, wanted: Any) -> bool:
     if isinstance(wanted, dict) and isinstance(found, dict):
         return all(_contains(found.get(key), value) for key, value in wanted.items())
     if isinstance(wanted, list) and isinstance(found, list):
-        return len(found) == len(wanted) and all(map(_contains, found, wanted, strict=False))
+        return len(found) == len(wanted) and all(map(_contains, found, wanted, strict=True))
     return bool(found == wanted) or (wanted is None and found in ([], {}))
 
 

@@ -179,7 +179,7 @@ def _merged(base: Any, patched: Any, upgraded: Any) -> Any:
         }
         return {key: value for key, value in merged.items() if value is not _ABSENT}
     if all(isinstance(version, list) and len(version) == len(base) for version in versions):
-        return list(map(_merged, *versions, strict=False))
+        return list(map(_merged, *versions, strict=True))
     return upgraded
 
 

@@ -402,7 +402,7 @@ def test_a_sweep_warns_of_each_part_that_it_has_not_tested(outcomes, calm, words
     warnings = swept(outcomes, calm).warnings
 
     assert len(warnings) == len(words)
-    assert all(map(str.startswith, warnings, words, strict=False))
+    assert all(map(str.startswith, warnings, words, strict=True))
 
 
 def test_a_run_that_has_died_is_not_blamed_on_a_limit():

@@ -156,7 +156,7 @@ def load_trace(
         ):
             # The first pass.
             contents = _Contents(spool)
-            readers = map(reading.events, files, notes, strict=False)
+            readers = map(reading.events, files, notes, strict=True)
             contents.add(chain(initial_nodes(nodes), *readers, reading.rest()), progress)
             if not contents.arrival_spans:
                 message = f"{title}: there are no pods: add a file with pods, or use --generate"

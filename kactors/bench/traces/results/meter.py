@@ -222,7 +222,7 @@ class Meter:
         if facts is not None:
             capacity = self.size_of(facts.allocatable)
             self._nodes.setdefault(name, _Node(facts, nothing, [*nothing]))
-            self._largest = tuple(map(max, self._largest, capacity, strict=False))
+            self._largest = tuple(map(max, self._largest, capacity, strict=True))
         node = self._nodes[name]
         for column, (old, new) in enumerate(zip(node.capacity, capacity, strict=True)):
             node.free[column] += new - old
@@ -419,7 +419,7 @@ class Meter:
                 "end_s": ends,
                 **dict(zip(_COUNTS, columns, strict=False)),
                 "utilization": {
-                    name: [*map(_ratio, used[name], capacity[name], strict=False)] for name in used
+                    name: [*map(_ratio, used[name], capacity[name], strict=True)] for name in used
                 },
                 "fragmentation": shares,
             },

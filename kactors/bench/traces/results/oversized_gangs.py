@@ -26,7 +26,7 @@ class OversizedGangs:
     def add_node(self, name: str, capacity: Resources) -> None:
         """Record a new or resized node."""
         size = (capacity.pods, *map(capacity.get, self._resources))
-        self._nodes[name] = tuple(map(max, size, self._nodes.get(name, size), strict=False))
+        self._nodes[name] = tuple(map(max, size, self._nodes.get(name, size), strict=True))
 
     def add_pod(self, arrival: PodArrival, requests: Resources, *, ends_job: bool) -> None:
         """Record a pod; ``ends_job`` says whether it is the last one of its job."""

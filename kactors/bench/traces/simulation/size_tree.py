@@ -82,7 +82,7 @@ def _interleaved(size: Size) -> int:
 
 def _joined(one: _Subtree, other: _Subtree, bit: int) -> _Subtree:
     children = (one, other) if one.path < other.path else (other, one)
-    least = tuple(map(min, one.least, other.least, strict=False))
+    least = tuple(map(min, one.least, other.least, strict=True))
     return _Subtree(min(one.first, other.first), least, one.path, bit, children)
 
 
