@@ -111,6 +111,9 @@ class Answers:
                 yield Violation(
                     Promise.ANSWER, f"{asked}, but there is no such revision.", "future"
                 )
+            elif not _has_all_responses(asked.request, facts):
+                text = f"{asked}, but its branch has another number of operations."
+                yield Violation(Promise.ANSWER, text, "write")
             elif _must_have_changed(asked.request, facts):
                 if change is None or change.command != asked.request:
                     yield Violation(
@@ -161,6 +164,17 @@ def _compared_parts(answer: object) -> Facts:
             return ()
 
 
+def _has_all_responses(request: object, facts: Facts) -> bool:
+    """Return whether each transaction has one response for each operation of its branch."""
+    if not isinstance(request, Txn):
+        return True
+    _, succeeded, responses = facts
+    branch = request.success if succeeded else request.failure
+    if len(branch) != len(responses):
+        return False
+    return all(map(_has_all_responses, branch, responses, strict=True))
+
+
 def _must_have_changed(request: object, facts: Facts) -> bool:
     """Return whether a request must have changed something, given these facts."""
     match request:
@@ -170,7 +184,7 @@ def _must_have_changed(request: object, facts: Facts) -> bool:
             return bool(facts[1])
         case Txn():
             branch = request.success if facts[1] else request.failure
-            return any(map(_must_have_changed, branch, facts[2], strict=False))
+            return any(map(_must_have_changed, branch, facts[2], strict=True))
         case _:
             return False
 

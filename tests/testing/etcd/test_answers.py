@@ -140,6 +140,16 @@ def test_transactions_are_compared_part_by_part() -> None:
     assert (Promise.ANSWER, "write") in judge(wrong_part, log=log)
 
 
+@pytest.mark.parametrize("is_nested", [False, True])
+def test_a_transaction_without_the_response_of_its_write_is_no_read(is_nested):
+    txn, response = Txn(success=(Put(b"t"),)), TxnResponse(header(1), True)
+    if is_nested:
+        txn, response = Txn(success=(txn,)), TxnResponse(header(1), True, (response,))
+    asked = RecordedRequest("c1", txn, 0, 20, response)
+
+    assert (Promise.ANSWER, "write") in judge(asked, log=Model())
+
+
 def test_keys_of_transactions_are_left_to_the_model() -> None:
     """The search for an order knows single keys only, and must not be confused by others."""
     log = Model()
