@@ -21,7 +21,23 @@ from kactors.entities import (
     record,
 )
 from kactors.entities.record import Record
-from kactors.faults import At, Bounce, Clog, Drop, FaultPlan, For, Messages, Pause
+from kactors.faults import (
+    At,
+    Bounce,
+    ClockJump,
+    Clog,
+    DiskFull,
+    Drop,
+    FaultPlan,
+    For,
+    Isolate,
+    Messages,
+    Pause,
+    Point,
+    Reboot,
+    Until,
+    When,
+)
 from kactors.runtime import move_on_after, open_nursery, sleep
 from kactors.testing import KINDS, fault_plans, seeds, sweep
 from kactors.testing.mutants import Edit, edited
@@ -298,9 +314,12 @@ def check_plan(seed, plan):
             host.deploy(partial(Customer, bank, world.time + SECONDS, sessions), "customer")
         world.inject(FaultPlan([*usual, *long]))
         world.run_for(max(SECONDS, *(one.start.seconds + one.end.seconds for one in long)) + 0.5)
-        # The check of a record waits for the clock that was ahead when it was written.
-        for host in world.hosts.values():
-            host.machine.clock.jump(10**15)
+        # The check of a record waits for the clock that was ahead when it was written. All clocks
+        # get the same time, because work that the faults have held up still writes records.
+        clocks = [host.machine.clock for host in world.hosts.values()]
+        future_ns = max(clock.wall_ns() for clock in clocks) + 10**15
+        for clock in clocks:
+            clock.jump(future_ns - clock.wall_ns())
         # Any other host may still be shutting down for a reboot.
         world.call(world.add_host("auditor").name, bank.check)
         assert not world.given_up
@@ -310,6 +329,15 @@ def check_plan(seed, plan):
 @given(seeds(), plans())
 def test_the_bank_is_right_under_all_kinds_of_faults(seed, plan):
     check_plan(seed, plan)
+
+
+def test_the_check_allows_for_a_deletion_by_a_fast_clock_after_an_outage():
+    faults = (
+        ClockJump("d", 3600, start=At(0)),
+        DiskFull("c", start=When(Point("delivery", "c")), end=Until(3.64)),
+        Reboot("b", start=When(Point("delivery", "b"), occurrence=4), end=Until(1.36)),
+    )
+    check_plan(328421, (faults, [Isolate("a", start=At(0), end=For(3.32))]))
 
 
 def sweep_the_bank(**options):
