@@ -16,6 +16,7 @@ from click.testing import CliRunner
 from cryptography import x509
 
 from kactors.cli.main import main
+from kactors.scenario.loader import modules_beside
 from kactors.testing.maelstrom.process import why_no_tracer
 from tests.cli.commands import COMMANDS
 from tests.cli.options.inputs import GUIDES, use_stand_ins, write_inputs
@@ -69,7 +70,10 @@ class Shell:
             pytest.skip("needs Linux and a C compiler")
         words = shlex.split(re.sub(r"\$\w+", lambda name: self._product(name[0]), line))
         before = set(Path().rglob("*"))
-        result = CliRunner().invoke(main, words, catch_exceptions=False)
+        try:
+            result = CliRunner().invoke(main, words, catch_exceptions=False)
+        finally:
+            _forget_imported_inputs()
         files = {}
         for path in sorted(set(Path().rglob("*")) - before, reverse=True):
             if path.is_file():
@@ -82,6 +86,12 @@ class Shell:
         line, pattern = PRODUCTS[name]
         output = self.seen(line).output
         return re.search(pattern, output)[0] if pattern else line.rpartition("--json=")[2]
+
+
+def _forget_imported_inputs():
+    """A real command is a new process, and a replay file depends on what that has imported."""
+    for name in list(modules_beside(Path.cwd())):
+        del sys.modules[name]
 
 
 def _content(path):
@@ -112,8 +122,6 @@ def shell(tmp_path_factory):
         write_inputs()
         Path("kept").mkdir()
         yield Shell()
-    for name in [name for name in sys.modules if name.startswith("option_")]:
-        del sys.modules[name]
 
 
 def rows(kind, *, singly=False):
@@ -192,6 +200,15 @@ def test_an_option_changes_what_the_user_sees(shell, line, row):
 def test_nothing_changes_without_an_option(shell, line):
     """Otherwise the test above could not fail."""
     assert shell.run(line) == shell.seen(line)
+
+
+@pytest.mark.slow
+def test_a_command_does_not_see_what_an_earlier_one_has_imported(shell):
+    shell.run("corpus --corpus=option_corpus --runs=1 --no-shrink --only=fragile")
+
+    replay = shell.run("run failing.py").files["replays/failing_0_goal_all_run.py"]
+
+    assert "sys.path" not in replay
 
 
 @pytest.mark.slow
