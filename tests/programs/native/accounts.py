@@ -79,6 +79,7 @@ def _outcome(
         shutil.copy(compiler.tracer(), folder)  # or another user would compile it again
         compiler.tracer.cache_clear()
         compiler._cache_directory = lambda: folder
+        compiler.tracer()  # find the copy now: the PATH below may have another compiler
         if account.subordinate_users and not _give_subordinate_users(folder):
             return "skip", "root cannot mount here"
         if account.as_in_docker and not _mount_as_docker(folder):
