@@ -460,6 +460,7 @@ def test_wrong_arguments_raise_as_in_cpython(world: World) -> None:
         _thread._local.__setattr__(number, "name", 1)
 
 
+@pytest.mark.slow
 def test_the_refusal_of_a_thread_pool_names_one_that_works(world: World) -> None:
     with ThreadPool(1) as pool, pytest.raises(NotSimulated, match="ThreadPoolExecutor"):
         on(world, "a", lambda: pool.apply(int))

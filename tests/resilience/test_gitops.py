@@ -237,6 +237,7 @@ def chart_repository(read, tmp_path, monkeypatch):
         server.shutdown()
 
 
+@pytest.mark.slow
 def test_a_remote_chart_is_downloaded_and_has_its_manifest_as_origin(read, chart_repository):
     write(
         {

@@ -84,6 +84,7 @@ def test_manifests_with_any_value_in_any_field_are_taken_in_or_refused(name, dat
         assert len(installation.scenario.workload) >= len(release.workloads)
 
 
+@pytest.mark.slow
 @given(st.text() | st.sampled_from(["y", "n", "1e3", "0o17", "1_000", "no", "~", "a\n b\n"]))
 def test_texts_in_written_manifests_are_read_back_as_they_were(text):
     obj = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"k": text}}

@@ -344,6 +344,7 @@ def test_another_word_or_number_is_no_typo(one, other):
     assert not is_typo(one, other)
 
 
+@pytest.mark.slow
 @given(st.text("abx-1", max_size=8), st.text("abx-1", max_size=8))
 def test_typos_are_symmetric(one, other):
     assert is_typo(one, other) == is_typo(other, one)

@@ -894,6 +894,7 @@ def test_the_error_of_a_possible_dependent_shows_no_secret():
     assert 'value: "<redacted' in survey("--from=HEAD")[1]["user@cluster"]["reason"]
 
 
+@pytest.mark.slow
 def test_the_objects_of_another_cluster_are_nothing_to_an_application():
     commit({
         "user/all.yaml": using_settings(), "prod/all.yaml": flux_kustomization("user", "user"),

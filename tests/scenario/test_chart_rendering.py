@@ -225,6 +225,7 @@ def test_a_stored_secret_has_its_texts_as_data():
     assert (secret["type"], secret["data"]) == ("Opaque", {"a": "YQ==", "b": ""})
 
 
+@pytest.mark.slow
 @needs_helm
 def test_an_object_has_the_same_uid_in_an_upgrade(tmp_path):
     account = "apiVersion: v1\nkind: ServiceAccount\nmetadata: {name: a}"

@@ -77,6 +77,7 @@ def answered(
     view.operations.append(done)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("predicate", "said"),
     [

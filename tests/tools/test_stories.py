@@ -86,6 +86,7 @@ def test_a_lasting_difference_is_reported_once(trace):
     assert [difference.step for difference in result.differences] == [1]
 
 
+@pytest.mark.slow
 def test_runs_that_part_in_different_ways_do_not_excuse_each_other(trace):
     traces = [planted(trace, kind, "spec", replicas=5) for kind in ("deployments", "replicasets")]
     assert compare(Recording("web", STORY, traces), 1).verdict == "unconfirmed"

@@ -93,6 +93,7 @@ def test_a_victim_returns_after_the_binding_if_no_other_pod_waits(tmp_path, sche
     assert (started["victim"], started["young"]) == (31, 131)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("backlog", [True, False])
 @pytest.mark.parametrize(("victim_cores", "evictions"), [(8, 2), (4, 4), (1, 16)])
 def test_the_pods_of_an_array_job_share_the_room_of_their_victims(

@@ -319,6 +319,7 @@ def test_a_bad_setting_is_named(setting):
         generate(setting, 1, initial_nodes(NODES))
 
 
+@pytest.mark.slow
 @settings(max_examples=50, deadline=None)
 @given(st.lists(st.just(0.0) | st.floats(1e-9, 1e9), min_size=1), st.integers(1, 100))
 def test_percentiles_are_within_a_percent(values, percent):

@@ -51,6 +51,7 @@ def test_at_least_a_fifth_of_the_jobs_do_not_starve(teams):
     assert 5 * len(jobs_without(teams, starving(teams))) >= sum(map(len, teams))
 
 
+@pytest.mark.slow
 @given(TEAMS, st.integers(1, 12))
 def test_a_class_starves_if_it_waits_for_hours_while_most_jobs_start_at_once(teams, count):
     prompt = [0] * 20 * sum(map(len, teams))

@@ -223,6 +223,7 @@ def test_map_sync_is_refused_as_on_a_disk_without_dax(start):
         assert program.output == "map_sync: Operation not supported\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("setting", "value", "steps", "words"),
     [

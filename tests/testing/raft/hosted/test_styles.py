@@ -553,6 +553,7 @@ def test_a_command_is_found_in_any_wrapping(number, noise):
     assert commands_in({text: None}) == (number,)
 
 
+@pytest.mark.slow
 @given(st.binary(max_size=40), st.sampled_from([b"", b"\x80\x04", b"GET / HTTP/1.1", b"\x92"]))
 def test_any_bytes_are_shown_as_one_line_of_text(data, start):
     assert readable(start + data).isprintable()
