@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
 TESTS = """
 import gc, os, socket, tempfile, time
 from concurrent.futures import ThreadPoolExecutor
@@ -84,7 +86,6 @@ def test_lets_a_slow_thread_close_it(pool, opener):
 """
 
 
-@pytest.mark.slow
 def test_exactly_the_tests_that_leak_fail(tmp_path, request):
     assert "_nothing_leaks" in request.fixturenames
     (tmp_path / "test_it.py").write_text(TESTS)

@@ -818,7 +818,7 @@ def test_an_unfinished_workload_is_listed_first_and_all_other_waits_are_counted(
         sweep(setup, idle, lambda: True, timeout=5)
 
 
-@pytest.mark.slow
+@slow
 def test_an_error_after_a_fault_names_its_package_and_the_seed_of_the_sweep():
     def fail_after_restart():
         if time.time() % 3600 > 0.5:
