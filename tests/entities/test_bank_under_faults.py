@@ -325,9 +325,11 @@ def check_plan(seed, plan):
         assert not world.given_up
 
 
-@settings(max_examples=usually(8, nightly=2000))
+# The nightly run draws new examples for each part. In one test, they would come near the timeout.
+@pytest.mark.parametrize("part", range(usually(1, nightly=4)))
+@settings(max_examples=usually(8, nightly=500))
 @given(seeds(), plans())
-def test_the_bank_is_right_under_all_kinds_of_faults(seed, plan):
+def test_the_bank_is_right_under_all_kinds_of_faults(part, seed, plan):
     check_plan(seed, plan)
 
 
@@ -368,7 +370,7 @@ def sweep_the_bank(**options):
 
 @pytest.mark.nightly
 def test_the_bank_is_right_in_a_complete_sweep():
-    result = sweep_the_bank(max_time=1100)
+    result = sweep_the_bank(max_time=3000)
     assert result.faults_tried == result.faults > 100
     assert not result.unchecked
 

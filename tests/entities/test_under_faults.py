@@ -187,7 +187,7 @@ def sweep_two_requests(**options):
 
 @pytest.mark.nightly
 def test_histories_are_linearizable_in_a_complete_sweep():
-    result = sweep_two_requests(max_time=1000)
+    result = sweep_two_requests(max_time=3000)
     assert result.faults_tried == result.faults > 100
     assert not result.unchecked
 
@@ -232,7 +232,7 @@ def test_the_check_objects_without_a_safeguard(safeguard):
 @pytest.mark.parametrize("safeguard", ["the fencing of writes", "deduplication"])
 def test_the_sweep_objects_without_a_safeguard(safeguard):
     with without(safeguard), pytest.raises(AssertionError, match="not linearizable"):
-        sweep_two_requests(max_time=1000)
+        sweep_two_requests(max_time=3000)
 
 
 @pytest.mark.nightly
