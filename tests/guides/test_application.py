@@ -28,7 +28,6 @@ def test_the_guide_shows_the_scenario_as_it_is():
     assert (SHOP / "shop.py").read_text().endswith(block)
 
 
-@pytest.mark.timeout(900)
 @pytest.mark.nightly
 def test_an_order_is_lost_until_the_worker_is_fixed(tmp_path, monkeypatch):
     try:
