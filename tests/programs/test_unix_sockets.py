@@ -336,6 +336,41 @@ def test_a_path_that_is_too_long_is_the_first_error_of_a_datagram(world, size):
     assert run(world, work) == asyncio.run(work())
 
 
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
+@pytest.mark.parametrize("is_shut_down", [False, True])
+def test_an_end_of_a_pair_keeps_its_shutdown_when_linux_disconnects_it(world, is_shut_down):
+    async def work():
+        end, other = socket.socketpair(type=socket.SOCK_DGRAM)
+        other.close()
+        with end:
+            if is_shut_down:
+                end.shutdown(socket.SHUT_RD)
+            with pytest.raises(ConnectionRefusedError):
+                end.send(b"x")
+            with pytest.raises(BlockingIOError):
+                end.recv(1, socket.MSG_DONTWAIT)
+            return bool(select.select([end], [], [], 0)[0])
+
+    assert run(world, work) == asyncio.run(work()) == is_shut_down
+
+
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
+@pytest.mark.parametrize(
+    ("family", "address"), [(socket.AF_UNIX, ""), (socket.AF_INET, ("127.0.0.1", 0))]
+)
+def test_only_a_call_that_would_wait_sees_the_shutdown_of_a_datagram_socket(world, family, address):
+    async def work():
+        with socket.socket(family, socket.SOCK_DGRAM) as sock:
+            sock.bind(address)
+            sock.connect(sock.getsockname())
+            sock.shutdown(socket.SHUT_RD)
+            with pytest.raises(BlockingIOError):
+                sock.recv(1, socket.MSG_DONTWAIT)
+            return sock.recv(1)
+
+    assert run(world, work) == asyncio.run(work()) == b""
+
+
 @pytest.mark.parametrize("timeout", [None, 0, 1])
 def test_connect_ex_raises_for_a_path_that_is_too_long(world, timeout):
     async def work():

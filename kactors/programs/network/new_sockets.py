@@ -6,10 +6,10 @@ import _socket
 import errno
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.programs.network.sockets import Descriptor, Socket
+from kactors.programs.network.sockets import PEER_ENDED, Descriptor, Socket
 from kactors.programs.network.tcp import TcpSocket
 from kactors.programs.network.udp import UdpSocket
-from kactors.programs.network.unix import UnixDatagrams, UnixStream
+from kactors.programs.network.unix import UnixDatagrams, UnixStream, events_of
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
@@ -52,8 +52,13 @@ def _unix_socket(process: Process, sock: Any, kind: int, *, for_loop: bool) -> S
         return UnixStream(process.sockets, sock.family, kind, is_pair=True) if for_loop else None
     if process.is_command:  # as an executable, it can also reach the sockets of executables
         return None
-    new = UnixDatagrams if kind == _socket.SOCK_DGRAM else UnixStream
-    return new(process.sockets, _socket.AF_UNIX, kind)
+    if kind != _socket.SOCK_DGRAM:
+        return UnixStream(process.sockets, _socket.AF_UNIX, kind)
+    datagrams = UnixDatagrams(process.sockets, _socket.AF_UNIX, kind)
+    # It may be an end of a pair: Linux disconnects one that sends to a closed peer, and it stays
+    # shut down for reading. One that is shut down for writing cannot send, and so stays connected.
+    datagrams.shut_read = bool(events_of(sock.fileno()) & PEER_ENDED)
+    return datagrams
 
 
 def simulate_descriptor(process: Process, number: int) -> Socket | None:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kactors.programs.network.datagrams import Datagram, DatagramSocket, is_broadcast, is_multicast
 from kactors.programs.network.resolver import socket_address
 from kactors.programs.network.socket_rules import Address, system_error
-from kactors.programs.network.sockets import PEEK, Socket
+from kactors.programs.network.sockets import DONT_WAIT, PEEK, Socket
 
 if TYPE_CHECKING:
     from kactors.programs.network.sockets import Sockets
@@ -149,7 +149,7 @@ class UdpSocket(Socket):
         def receive() -> tuple[bytes, Any]:
             self._raise_error()
             if not self._queue:
-                if self.shut_read and sock.gettimeout() is None:
+                if self.shut_read and sock.gettimeout() is None and not flags & DONT_WAIT:
                     return b"", None
                 raise system_error(errno.EAGAIN)
             datagram = self._queue[0]

@@ -417,7 +417,7 @@ class UnixDatagrams(UnixSocket):
 
         def receive() -> tuple[bytes, Any]:
             if not self._queue:
-                if self.shut_read and sock.gettimeout() is None:
+                if self.shut_read and sock.gettimeout() is None and not flags & DONT_WAIT:
                     return b"", None
                 raise system_error(errno.EAGAIN)
             data, sender = self._queue[0] if flags & PEEK else self._queue.popleft()
