@@ -16,13 +16,25 @@ ACCEPTED = [
         "one_host",
         (
             r"(s\[\d\])\.shutdown\(socket\.SHUT_(WR|RDWR)\).*\n(.*\n)*"
-            r"\1\.send(all|msg)?\(.*expected !BrokenPipeError32, got !OSError107"
+            r"\1\.send\(.*expected !BrokenPipeError32, got !OSError107"
         ),
         "versions of Linux differ in the error of a Unix socket that is shut down and unconnected",
     ),
     (
         "one_host",
-        r"os\.write.*expected !(OSError107|BrokenPipeError32), got !NotSimulated",
+        (
+            r"(s\[\d\]).*: !ConnectionRefusedError111\n(.*\n)*"
+            r"\1\.shutdown\(socket\.SHUT_(WR|RDWR)\).*\n(.*\n)*"
+            r"\1\.send(all|msg)\(.*expected !BrokenPipeError32, got !OSError107"
+        ),
+        "versions of Linux differ in the error of a pair's end that is shut down and disconnected",
+    ),
+    (
+        "one_host",
+        (
+            r"(s\[\d\]).*: !ConnectionRefusedError111\n(.*\n)*"
+            r"os\.write\(\1.*expected !(OSError107|BrokenPipeError32), got !NotSimulated"
+        ),
         "os.write refuses a datagram socket, also the end of a pair that Linux has disconnected",
     ),
     (

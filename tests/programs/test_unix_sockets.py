@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import os
 import select
 import socket
 import ssl
@@ -369,6 +370,53 @@ def test_only_a_call_that_would_wait_sees_the_shutdown_of_a_datagram_socket(worl
             return sock.recv(1)
 
     assert run(world, work) == asyncio.run(work()) == b""
+
+
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda end: end.recv(1),
+        lambda end: end.recv_into(bytearray(1)),
+        lambda end: os.read(end.fileno(), 1),
+        lambda end: os.readv(end.fileno(), [bytearray(1)]),
+    ],
+    ids=["recv", "recv_into", "read", "readv"],
+)
+def test_reading_from_a_datagram_pair_does_not_block_after_a_shutdown(world, read):
+    async def work():
+        end, other = socket.socketpair(type=socket.SOCK_DGRAM)
+        with end, other:
+            # The functions of `os` wait in virtual time only for an end that a loop has watched.
+            asyncio.get_running_loop().add_reader(end, bool)
+            asyncio.get_running_loop().remove_reader(end)
+            end.shutdown(socket.SHUT_RD)
+            return [read(end)]
+
+    assert run(world, work) == asyncio.run(work())
+
+
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda end: end.recv(1, socket.MSG_DONTWAIT),
+        lambda end: end.recvfrom(1, socket.MSG_DONTWAIT),
+        lambda end: end.recv_into(bytearray(1), 1, socket.MSG_DONTWAIT),
+        lambda end: end.recvfrom_into(bytearray(1), flags=socket.MSG_DONTWAIT),
+        lambda end: end.recvmsg_into([bytearray(1)], 0, socket.MSG_DONTWAIT),
+        lambda end: [end.sendmsg([bytes(65536)], [], socket.MSG_DONTWAIT) for _ in range(1000)],
+    ],
+    ids=["recv", "recvfrom", "recv_into", "recvfrom_into", "recvmsg_into", "sendmsg"],
+)
+def test_no_call_on_a_pair_waits_with_the_flag_that_forbids_it(world, call):
+    async def work():
+        end, other = socket.socketpair()
+        with end, other, pytest.raises(BlockingIOError) as caught:
+            call(end)
+        return caught.value.errno
+
+    assert run(world, work) == asyncio.run(work())
 
 
 @pytest.mark.parametrize("timeout", [None, 0, 1])

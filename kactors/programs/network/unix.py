@@ -50,6 +50,11 @@ _BACKLOG_MAX: Final = 4096
 _DATAGRAMS_MAX: Final = 512
 """``net.unix.max_dgram_qlen``, as systemd sets it."""
 _HEADER_BYTES: Final = 32
+_POSITIONS_OF_FLAGS: Final = {
+    **dict.fromkeys(("send", "recv", "recvfrom"), 1),
+    **dict.fromkeys(("sendmsg", "recv_into", "recvfrom_into", "recvmsg_into"), 2),
+}
+"""The index of the flags among the arguments of each method that takes them."""
 _bound: Final[WeakKeyDictionary[object, WeakValueDictionary[object, UnixSocket]]] = (
     WeakKeyDictionary()
 )
@@ -167,6 +172,19 @@ def without_timeout(sock: Any, call: Callable[[], Any]) -> Any:
         sock.settimeout(timeout)
 
 
+def read_unless_waiting(
+    number: int, nonblocking_read: Callable[[], Any], blocking_read: Callable[[], Any]
+) -> Any:
+    """Read from a blocking end of a pair; raise `BlockingIOError` where the read would wait."""
+    try:
+        return nonblocking_read()
+    except BlockingIOError:
+        if not events_of(number) & PEER_ENDED:
+            raise
+    # Linux reports the shutdown of a datagram socket only to a blocking read, which ends at once.
+    return blocking_read()
+
+
 def announce_use(sockets: Sockets, simulated: Socket | None) -> None:
     """Wake those who may wait for an end of a pair of the kernel, which has just been used."""
     if isinstance(simulated, UnixStream) and not simulated.is_pair:
@@ -186,9 +204,13 @@ def call_on_pair(sockets: Sockets, name: str, sock: Any, *arguments: Any, **opti
         # The kernel may look it up on the real machine, as Linux does for `SOCK_RAW`.
         sockets.refuse("an address for a stream or an end of a pair: use `send`")
     call = partial(getattr(_Real, name), sock, *arguments, **options)
-    flags = arguments[1] if name in {"send", "recv", "recvfrom"} and len(arguments) > 1 else 0
+    position = _POSITIONS_OF_FLAGS.get(name, len(arguments))
+    flags = arguments[position] if position < len(arguments) else options.get("flags", 0)
     timeout = (sock.gettimeout() or 0) if flags & DONT_WAIT else sock.gettimeout()
-    result = sockets.attempt(partial(without_timeout, sock, call), timeout)
+    try_call: Callable[[], Any] = partial(without_timeout, sock, call)
+    if timeout is None and name.startswith("recv"):
+        try_call = partial(read_unless_waiting, sock.fileno(), try_call, call)
+    result = sockets.attempt(try_call, timeout)
     announce_use(sockets, Descriptor.socket_of(sock))
     return result
 
