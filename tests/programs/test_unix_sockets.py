@@ -373,6 +373,7 @@ def test_only_a_call_that_would_wait_sees_the_shutdown_of_a_datagram_socket(worl
 
 
 @pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
+@pytest.mark.parametrize("later_timeout", [None, 0, 3])
 @pytest.mark.parametrize(
     "read",
     [
@@ -383,17 +384,21 @@ def test_only_a_call_that_would_wait_sees_the_shutdown_of_a_datagram_socket(worl
     ],
     ids=["recv", "recv_into", "read", "readv"],
 )
-def test_reading_from_a_datagram_pair_does_not_block_after_a_shutdown(world, read):
+def test_a_shutdown_ends_a_blocking_read_of_a_datagram_pair(world, read, later_timeout):
+    def shut_down(end):
+        end.settimeout(later_timeout)
+        end.shutdown(socket.SHUT_RD)
+
     async def work():
         end, other = socket.socketpair(type=socket.SOCK_DGRAM)
         with end, other:
             # The functions of `os` wait in virtual time only for an end that a loop has watched.
             asyncio.get_running_loop().add_reader(end, bool)
             asyncio.get_running_loop().remove_reader(end)
-            end.shutdown(socket.SHUT_RD)
-            return [read(end)]
+            threading.Timer(0.1, shut_down, [end]).start()
+            return read(end)
 
-    assert run(world, work) == asyncio.run(work())
+    assert run(world, work) in {b"", 0}
 
 
 @pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
@@ -403,11 +408,13 @@ def test_reading_from_a_datagram_pair_does_not_block_after_a_shutdown(world, rea
         lambda end: end.recv(1, socket.MSG_DONTWAIT),
         lambda end: end.recvfrom(1, socket.MSG_DONTWAIT),
         lambda end: end.recv_into(bytearray(1), 1, socket.MSG_DONTWAIT),
-        lambda end: end.recvfrom_into(bytearray(1), flags=socket.MSG_DONTWAIT),
+        lambda end: end.recv_into(bytearray(1), flags=socket.MSG_DONTWAIT),
+        lambda end: end.recvfrom_into(bytearray(1), 1, socket.MSG_DONTWAIT),
         lambda end: end.recvmsg_into([bytearray(1)], 0, socket.MSG_DONTWAIT),
+        lambda end: [end.send(bytes(65536), socket.MSG_DONTWAIT) for _ in range(1000)],
         lambda end: [end.sendmsg([bytes(65536)], [], socket.MSG_DONTWAIT) for _ in range(1000)],
     ],
-    ids=["recv", "recvfrom", "recv_into", "recvfrom_into", "recvmsg_into", "sendmsg"],
+    ids=["recv", "from", "into", "keyword", "from_into", "msg_into", "send", "sendmsg"],
 )
 def test_no_call_on_a_pair_waits_with_the_flag_that_forbids_it(world, call):
     async def work():

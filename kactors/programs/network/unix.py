@@ -162,27 +162,33 @@ class UnixSocket(Socket):
         super().close()
 
 
-def without_timeout(sock: Any, call: Callable[[], Any]) -> Any:
-    """Call a function in C that would wait in real time, as long as the socket's timeout says."""
+def without_timeout(sock: Any, call: Callable[[], Any], *, blocks: bool = False) -> Any:
+    """Call a function in C that would wait in real time, as long as the socket's timeout says.
+
+    Args:
+        blocks: whether the socket is in blocking mode meanwhile; the call must then end at once.
+    """
     timeout = sock.gettimeout()
-    sock.setblocking(False)
+    sock.setblocking(blocks)
     try:
         return call()
     finally:
         sock.settimeout(timeout)
 
 
-def read_unless_waiting(
-    number: int, nonblocking_read: Callable[[], Any], blocking_read: Callable[[], Any]
-) -> Any:
-    """Read from a blocking end of a pair; raise `BlockingIOError` where the read would wait."""
+def read_unless_waiting(number: int, read: Callable[..., Any]) -> Any:
+    """Read from a blocking end of a pair; raise `BlockingIOError` where the read would wait.
+
+    Args:
+        read: reads in the mode that its argument ``blocks`` names.
+    """
     try:
-        return nonblocking_read()
+        return read(blocks=False)
     except BlockingIOError:
         if not events_of(number) & PEER_ENDED:
             raise
     # Linux reports the shutdown of a datagram socket only to a blocking read, which ends at once.
-    return blocking_read()
+    return read(blocks=True)
 
 
 def announce_use(sockets: Sockets, simulated: Socket | None) -> None:
@@ -204,12 +210,13 @@ def call_on_pair(sockets: Sockets, name: str, sock: Any, *arguments: Any, **opti
         # The kernel may look it up on the real machine, as Linux does for `SOCK_RAW`.
         sockets.refuse("an address for a stream or an end of a pair: use `send`")
     call = partial(getattr(_Real, name), sock, *arguments, **options)
-    position = _POSITIONS_OF_FLAGS.get(name, len(arguments))
-    flags = arguments[position] if position < len(arguments) else options.get("flags", 0)
+    flags, position = options.get("flags", 0), _POSITIONS_OF_FLAGS.get(name)
+    if position is not None and position < len(arguments):
+        flags = arguments[position]
     timeout = (sock.gettimeout() or 0) if flags & DONT_WAIT else sock.gettimeout()
     try_call: Callable[[], Any] = partial(without_timeout, sock, call)
     if timeout is None and name.startswith("recv"):
-        try_call = partial(read_unless_waiting, sock.fileno(), try_call, call)
+        try_call = partial(read_unless_waiting, sock.fileno(), try_call)
     result = sockets.attempt(try_call, timeout)
     announce_use(sockets, Descriptor.socket_of(sock))
     return result
