@@ -398,7 +398,39 @@ def test_a_shutdown_ends_a_blocking_read_of_a_datagram_pair(world, read, later_t
             threading.Timer(0.1, shut_down, [end]).start()
             return read(end)
 
+    # In real time, the timer could fire before the read has begun.
     assert run(world, work) in {b"", 0}
+
+
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
+@pytest.mark.parametrize(
+    ("family", "kind", "address", "expected"),
+    [
+        (socket.AF_UNIX, socket.SOCK_DGRAM, "", b""),
+        (socket.AF_INET, socket.SOCK_DGRAM, ("127.0.0.1", 0), b""),
+        (socket.AF_UNIX, socket.SOCK_STREAM, "", errno.EINVAL),
+    ],
+)
+def test_a_shutdown_ends_a_blocking_call_despite_a_later_timeout(
+    world, family, kind, address, expected
+):
+    def shut_down(sock):
+        sock.settimeout(3)
+        sock.shutdown(socket.SHUT_RD)
+
+    async def work():
+        with socket.socket(family, kind) as sock:
+            sock.bind(address)
+            threading.Timer(0.1, shut_down, [sock]).start()
+            if kind == socket.SOCK_DGRAM:
+                sock.connect(sock.getsockname())
+                return sock.recv(1)
+            sock.listen()
+            with pytest.raises(OSError, match="Invalid argument") as caught:
+                sock.accept()
+            return caught.value.errno
+
+    assert run(world, work) == expected
 
 
 @pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
@@ -414,7 +446,10 @@ def test_a_shutdown_ends_a_blocking_read_of_a_datagram_pair(world, read, later_t
         lambda end: [end.send(bytes(65536), socket.MSG_DONTWAIT) for _ in range(1000)],
         lambda end: [end.sendmsg([bytes(65536)], [], socket.MSG_DONTWAIT) for _ in range(1000)],
     ],
-    ids=["recv", "from", "into", "keyword", "from_into", "msg_into", "send", "sendmsg"],
+    ids=[
+        *("recv", "recvfrom", "recv_into", "recv_into by keyword", "recvfrom_into", "recvmsg_into"),
+        *("send", "sendmsg"),
+    ],
 )
 def test_no_call_on_a_pair_waits_with_the_flag_that_forbids_it(world, call):
     async def work():

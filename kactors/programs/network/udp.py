@@ -145,11 +145,12 @@ class UdpSocket(Socket):
         """Return the next datagram, cut to a size, and its sender."""
         if size < 0:
             raise ValueError("negative buffersize in recv")
+        blocks = sock.gettimeout() is None and not flags & DONT_WAIT
 
         def receive() -> tuple[bytes, Any]:
             self._raise_error()
             if not self._queue:
-                if self.shut_read and sock.gettimeout() is None and not flags & DONT_WAIT:
+                if self.shut_read and blocks:
                     return b"", None
                 raise system_error(errno.EAGAIN)
             datagram = self._queue[0]

@@ -188,6 +188,7 @@ def read_unless_waiting(number: int, read: Callable[..., Any]) -> Any:
         if not events_of(number) & PEER_ENDED:
             raise
     # Linux reports the shutdown of a datagram socket only to a blocking read, which ends at once.
+    # The mode is forced, because another thread may have set a timeout since the read began.
     return read(blocks=True)
 
 
@@ -214,7 +215,7 @@ def call_on_pair(sockets: Sockets, name: str, sock: Any, *arguments: Any, **opti
     if position is not None and position < len(arguments):
         flags = arguments[position]
     timeout = (sock.gettimeout() or 0) if flags & DONT_WAIT else sock.gettimeout()
-    try_call: Callable[[], Any] = partial(without_timeout, sock, call)
+    try_call = partial(without_timeout, sock, call)
     if timeout is None and name.startswith("recv"):
         try_call = partial(read_unless_waiting, sock.fileno(), try_call)
     result = sockets.attempt(try_call, timeout)
@@ -279,10 +280,11 @@ class UnixStream(UnixSocket):
 
     def accept(self, sock: Any) -> tuple[socket.socket, Any]:
         """Return the next connection, and the name of its other side."""
+        blocks = sock.gettimeout() is None
 
         def take() -> tuple[socket.socket, Any]:
             if not self._backlog:
-                is_over = self._backlog is None or (self.shut_read and sock.gettimeout() is None)
+                is_over = self._backlog is None or (self.shut_read and blocks)
                 raise system_error(errno.EINVAL if is_over else errno.EAGAIN)
             simulated, end = self._backlog.popleft()
             accepted = socket.socket(self.family, self._kind, 0, end.detach())
@@ -443,10 +445,11 @@ class UnixDatagrams(UnixSocket):
         """Return the next datagram, cut to a size, and its sender."""
         if size < 0:
             raise ValueError("negative buffersize in recv")
+        blocks = sock.gettimeout() is None and not flags & DONT_WAIT
 
         def receive() -> tuple[bytes, Any]:
             if not self._queue:
-                if self.shut_read and sock.gettimeout() is None and not flags & DONT_WAIT:
+                if self.shut_read and blocks:
                     return b"", None
                 raise system_error(errno.EAGAIN)
             data, sender = self._queue[0] if flags & PEEK else self._queue.popleft()
