@@ -398,7 +398,7 @@ def test_a_shutdown_ends_a_blocking_read_of_a_datagram_pair(world, read, later_t
             threading.Timer(0.1, shut_down, [end]).start()
             return read(end)
 
-    # In real time, the timer could fire before the read has begun.
+    # There is no real run to compare with, because its timer could fire before the read begins.
     assert run(world, work) in {b"", 0}
 
 
@@ -410,17 +410,22 @@ def test_a_shutdown_ends_a_blocking_read_of_a_datagram_pair(world, read, later_t
         (socket.AF_INET, socket.SOCK_DGRAM, ("127.0.0.1", 0), b""),
         (socket.AF_UNIX, socket.SOCK_STREAM, "", errno.EINVAL),
     ],
+    ids=["recv of Unix", "recv of UDP", "accept"],
 )
-def test_a_shutdown_ends_a_blocking_call_despite_a_later_timeout(
-    world, family, kind, address, expected
+@pytest.mark.parametrize("timeouts", [(None, 3), (3, None)])
+def test_a_shutdown_ends_a_call_that_began_blocking_or_has_become_so(
+    world, family, kind, address, expected, timeouts
 ):
+    first_timeout, later_timeout = timeouts
+
     def shut_down(sock):
-        sock.settimeout(3)
+        sock.settimeout(later_timeout)
         sock.shutdown(socket.SHUT_RD)
 
     async def work():
         with socket.socket(family, kind) as sock:
             sock.bind(address)
+            sock.settimeout(first_timeout)
             threading.Timer(0.1, shut_down, [sock]).start()
             if kind == socket.SOCK_DGRAM:
                 sock.connect(sock.getsockname())

@@ -145,12 +145,13 @@ class UdpSocket(Socket):
         """Return the next datagram, cut to a size, and its sender."""
         if size < 0:
             raise ValueError("negative buffersize in recv")
-        blocks = sock.gettimeout() is None and not flags & DONT_WAIT
+        began_blocking = sock.gettimeout() is None
 
         def receive() -> tuple[bytes, Any]:
             self._raise_error()
             if not self._queue:
-                if self.shut_read and blocks:
+                blocks = began_blocking or sock.gettimeout() is None
+                if self.shut_read and blocks and not flags & DONT_WAIT:
                     return b"", None
                 raise system_error(errno.EAGAIN)
             datagram = self._queue[0]

@@ -280,10 +280,12 @@ class UnixStream(UnixSocket):
 
     def accept(self, sock: Any) -> tuple[socket.socket, Any]:
         """Return the next connection, and the name of its other side."""
-        blocks = sock.gettimeout() is None
+        began_blocking = sock.gettimeout() is None
 
         def take() -> tuple[socket.socket, Any]:
             if not self._backlog:
+                # A call with a timeout polls first, and then uses the mode that the socket has.
+                blocks = began_blocking or sock.gettimeout() is None
                 is_over = self._backlog is None or (self.shut_read and blocks)
                 raise system_error(errno.EINVAL if is_over else errno.EAGAIN)
             simulated, end = self._backlog.popleft()
@@ -445,11 +447,12 @@ class UnixDatagrams(UnixSocket):
         """Return the next datagram, cut to a size, and its sender."""
         if size < 0:
             raise ValueError("negative buffersize in recv")
-        blocks = sock.gettimeout() is None and not flags & DONT_WAIT
+        began_blocking = sock.gettimeout() is None
 
         def receive() -> tuple[bytes, Any]:
             if not self._queue:
-                if self.shut_read and blocks:
+                blocks = began_blocking or sock.gettimeout() is None
+                if self.shut_read and blocks and not flags & DONT_WAIT:
                     return b"", None
                 raise system_error(errno.EAGAIN)
             data, sender = self._queue[0] if flags & PEEK else self._queue.popleft()
