@@ -46,6 +46,12 @@ def error_of(path):
         return sock.connect_ex(path)
 
 
+def watch_once(end):
+    loop = asyncio.get_running_loop()
+    loop.add_reader(end, bool)
+    loop.remove_reader(end)
+
+
 def contexts():
     authority, server = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     authority.issue_cert("a").configure_cert(server)
@@ -356,6 +362,52 @@ def test_an_end_of_a_pair_keeps_its_shutdown_when_linux_disconnects_it(world, is
 
 
 @pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
+@pytest.mark.parametrize("is_watched", [False, True])
+def test_an_end_of_a_pair_has_no_peer_once_linux_has_disconnected_it(world, is_watched):
+    async def work():
+        end, other = socket.socketpair(type=socket.SOCK_DGRAM)
+        other.close()
+        with end:
+            if is_watched:
+                watch_once(end)
+            name_before = end.getpeername()
+            with pytest.raises(ConnectionRefusedError):
+                end.send(b"x")
+            with pytest.raises(OSError, match="not connected") as caught:
+                end.getpeername()
+            return name_before, caught.value.errno
+
+    assert run(world, work) == asyncio.run(work()) == ("", errno.ENOTCONN)
+
+
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
+@pytest.mark.parametrize("method", ["listen", "accept"])
+def test_a_watched_end_of_a_datagram_pair_takes_no_connections(world, method):
+    async def work():
+        end, other = socket.socketpair(type=socket.SOCK_DGRAM)
+        with end, other:
+            watch_once(end)
+            with pytest.raises(OSError, match="not supported") as caught:
+                getattr(end, method)()
+            return caught.value.errno
+
+    assert run(world, work) == asyncio.run(work()) == errno.EOPNOTSUPP
+
+
+@pytest.mark.parametrize("method", ["connect", "connect_ex"])
+def test_a_new_peer_for_a_watched_end_of_a_datagram_pair_is_refused(world, method):
+    async def work():
+        end, other = socket.socketpair(type=socket.SOCK_DGRAM)
+        with end, other, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as receiver:
+            receiver.bind(PATH)
+            watch_once(end)
+            getattr(end, method)(PATH)
+
+    with pytest.raises(NotSimulated, match="a new peer for an end of a pair"):
+        run(world, work)
+
+
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
 @pytest.mark.parametrize(
     ("family", "address"), [(socket.AF_UNIX, ""), (socket.AF_INET, ("127.0.0.1", 0))]
 )
@@ -393,13 +445,28 @@ def test_a_shutdown_ends_a_blocking_read_of_a_datagram_pair(world, read, later_t
         end, other = socket.socketpair(type=socket.SOCK_DGRAM)
         with end, other:
             # The functions of `os` wait in virtual time only for an end that a loop has watched.
-            asyncio.get_running_loop().add_reader(end, bool)
-            asyncio.get_running_loop().remove_reader(end)
+            watch_once(end)
             threading.Timer(0.1, shut_down, [end]).start()
             return read(end)
 
     # There is no real run to compare with, because its timer could fire before the read begins.
     assert run(world, work) in {b"", 0}
+
+
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
+def test_a_shutdown_ends_a_read_of_a_datagram_pair_that_has_become_blocking(world):
+    def shut_down(end):
+        end.settimeout(None)
+        end.shutdown(socket.SHUT_RD)
+
+    async def work():
+        end, other = socket.socketpair(type=socket.SOCK_DGRAM)
+        with end, other:
+            end.settimeout(3)
+            threading.Timer(0.1, shut_down, [end]).start()
+            return end.recv(1)
+
+    assert run(world, work) == b""
 
 
 @pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
@@ -412,7 +479,7 @@ def test_a_shutdown_ends_a_blocking_read_of_a_datagram_pair(world, read, later_t
     ],
     ids=["recv of Unix", "recv of UDP", "accept"],
 )
-@pytest.mark.parametrize("timeouts", [(None, 3), (3, None)])
+@pytest.mark.parametrize("timeouts", [(None, 3), (3, None)], ids=str)
 def test_a_shutdown_ends_a_call_that_began_blocking_or_has_become_so(
     world, family, kind, address, expected, timeouts
 ):

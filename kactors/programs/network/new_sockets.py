@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kactors.programs.network.sockets import PEER_ENDED, Descriptor, Socket
 from kactors.programs.network.tcp import TcpSocket
 from kactors.programs.network.udp import UdpSocket
-from kactors.programs.network.unix import UnixDatagrams, UnixStream, events_of
+from kactors.programs.network.unix import DatagramPairEnd, UnixDatagrams, UnixStream, events_of
 
 if TYPE_CHECKING:
     from kactors.programs.processes.process import Process
@@ -49,7 +49,11 @@ def _unix_socket(process: Process, sock: Any, kind: int, *, for_loop: bool) -> S
     if peer or _Real.getsockname(sock):
         return None
     if peer is not None:
-        return UnixStream(process.sockets, sock.family, kind, is_pair=True) if for_loop else None
+        if not for_loop:
+            return None
+        if kind == _socket.SOCK_DGRAM:
+            return DatagramPairEnd(process.sockets, sock.family, kind)
+        return UnixStream(process.sockets, sock.family, kind, is_pair=True)
     if process.is_command:  # as an executable, it can also reach the sockets of executables
         return None
     if kind != _socket.SOCK_DGRAM:

@@ -215,9 +215,15 @@ def call_on_pair(sockets: Sockets, name: str, sock: Any, *arguments: Any, **opti
     if position is not None and position < len(arguments):
         flags = arguments[position]
     timeout = (sock.gettimeout() or 0) if flags & DONT_WAIT else sock.gettimeout()
-    try_call = partial(without_timeout, sock, call)
-    if timeout is None and name.startswith("recv"):
-        try_call = partial(read_unless_waiting, sock.fileno(), try_call)
+    call_at_once = partial(without_timeout, sock, call)
+
+    def try_call() -> Any:
+        # A call with a timeout polls first, and then uses the mode that the socket has.
+        blocks = timeout is None or sock.gettimeout() is None
+        if blocks and name.startswith("recv") and not flags & DONT_WAIT:
+            return read_unless_waiting(sock.fileno(), call_at_once)
+        return call_at_once()
+
     result = sockets.attempt(try_call, timeout)
     announce_use(sockets, Descriptor.socket_of(sock))
     return result
@@ -365,6 +371,24 @@ for _method in (
     *("recv", "recv_into", "recvfrom", "recvfrom_into", "recvmsg_into"),
 ):
     setattr(UnixStream, _method, partialmethod(UnixStream._in_kernel, _method))
+
+
+class DatagramPairEnd(UnixStream):
+    """An end of a `socketpair` for datagrams; as with a stream, its data are in the kernel."""
+
+    listen = Socket.listen
+    accept = Socket.accept
+
+    def __init__(self, table: Sockets, family: int, kind: int) -> None:
+        super().__init__(table, family, kind, is_pair=True)
+
+    def connect(self, _: Any, __: Any) -> None:
+        """Refuse, because the kernel cannot reach the names of simulated hosts."""
+        self.table.refuse("a new peer for an end of a pair: connect a new socket instead")
+
+    def getpeername(self, sock: Any) -> Any:
+        """Ask the kernel, which disconnects an end that sends to a closed peer."""
+        return _Real.getpeername(sock)
 
 
 class UnixDatagrams(UnixSocket):
