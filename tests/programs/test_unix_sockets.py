@@ -394,6 +394,30 @@ def test_a_watched_end_of_a_datagram_pair_takes_no_connections(world, method):
     assert run(world, work) == asyncio.run(work()) == errno.EOPNOTSUPP
 
 
+@pytest.mark.skipif(not platforms.IS_LINUX, reason="simulated hosts behave as Linux does")
+@pytest.mark.parametrize(
+    "open_sockets",
+    [
+        lambda: socket.socketpair(type=socket.SOCK_DGRAM),
+        lambda: [socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)],
+        lambda: [socket.socket(socket.AF_INET, socket.SOCK_DGRAM)],
+    ],
+    ids=["pair", "Unix", "UDP"],
+)
+def test_accept_with_a_timeout_waits_for_a_datagram_before_it_fails(world, open_sockets):
+    async def work():
+        sockets = open_sockets()
+        watch_once(sockets[0])
+        sockets[0].settimeout(0.001)
+        with pytest.raises(TimeoutError) as caught:
+            sockets[0].accept()
+        for sock in sockets:
+            sock.close()
+        return str(caught.value)
+
+    assert run(world, work) == asyncio.run(work())
+
+
 @pytest.mark.parametrize("method", ["connect", "connect_ex"])
 def test_a_new_peer_for_a_watched_end_of_a_datagram_pair_is_refused(world, method):
     async def work():

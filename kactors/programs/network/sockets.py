@@ -402,9 +402,13 @@ class Socket:
         """Fail, unless the socket is one for streams."""
         raise system_error(errno.EOPNOTSUPP)
 
-    def accept(self, _: Any) -> Any:
-        """Fail, unless the socket is one for streams."""
-        raise system_error(errno.EOPNOTSUPP)
+    def accept(self, sock: Any) -> Any:
+        """Fail, unless the socket is one for streams; with a timeout, Python polls first."""
+
+        def fail() -> NoReturn:
+            raise system_error(errno.EOPNOTSUPP)
+
+        return self._blocking(sock, fail)
 
     def shutdown(self, _: Any, how: int) -> None:
         """End one direction or both."""

@@ -220,7 +220,7 @@ def call_on_pair(sockets: Sockets, name: str, sock: Any, *arguments: Any, **opti
     def try_call() -> Any:
         # A call with a timeout polls first, and then uses the mode that the socket has.
         blocks = timeout is None or sock.gettimeout() is None
-        if blocks and name.startswith("recv") and not flags & DONT_WAIT:
+        if blocks and name.startswith("recv"):
             return read_unless_waiting(sock.fileno(), call_at_once)
         return call_at_once()
 
