@@ -276,7 +276,7 @@ class UnixStream(UnixSocket):
             simulated.changed()
         super().close()
 
-    def listen(self, _: Any, size: int = _BACKLOG) -> None:
+    def listen(self, _: Any, size: int = _BACKLOG, /) -> None:
         """Begin to take connections."""
         if not self._name or self._other is not None or self.is_pair:
             raise system_error(errno.EINVAL)
