@@ -1,6 +1,7 @@
 """Sockets of Python programs, in what `tests.differential.net` cannot compare with real ones."""
 
 import asyncio
+import contextlib
 import errno
 import gc
 import mmap
@@ -226,6 +227,38 @@ def test_listeners_that_reuse_a_port_share_its_clients_as_far_as_their_backlogs_
         return len(ready), len(clients)
 
     assert alone(main) == (2, 2)
+
+
+@pytest.mark.parametrize(
+    ("method", "arguments", "options", "refused"),
+    [
+        ("listen", (), {"size": 1}, True),
+        ("bind", (), {"address": (HERE, 0)}, True),
+        ("shutdown", (), {"how": socket.SHUT_WR}, True),
+        ("send", (b"x",), {"flags": 0}, True),
+        ("sendall", (b"x",), {"flags": 0}, True),
+        ("recv", (1,), {"flags": 0}, True),
+        ("recvfrom", (1,), {"flags": 0}, True),
+        ("recv_into", (bytearray(1),), {"flags": 0}, False),
+        ("recvfrom_into", (bytearray(1),), {"nbytes": 1}, False),
+    ],
+)
+def test_a_method_takes_keywords_only_if_it_does_in_python(method, arguments, options, refused):
+    def refuses(sock):
+        sock.setblocking(False)
+        try:
+            getattr(sock, method)(*arguments, **options)
+        except (TypeError, OSError) as error:
+            return isinstance(error, TypeError)
+        return False
+
+    def main():
+        sockets = [socket.socket(), socket.socket(type=socket.SOCK_DGRAM), *socket.socketpair()]
+        return [refuses(sock) for sock in sockets]
+
+    with contextlib.closing(socket.SocketType()) as unpatched:
+        assert refuses(unpatched) is refused
+    assert alone(main) == [refused] * 4
 
 
 def test_a_socket_that_the_test_has_bound_is_refused():
