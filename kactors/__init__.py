@@ -1,11 +1,8 @@
 """Deterministic simulation testing for Kubernetes, built on an actor framework."""
 
-from kactors import deprecated_names
-
 __version__ = "0.4.0"
 
-#: The modules that programs import from. All others are internal, but names that a release has
-#: shown keep working wherever they were.
+#: The modules that programs import from. All others are internal.
 PUBLIC_MODULES = (
     "kactors.actors",
     "kactors.runtime",
@@ -22,5 +19,3 @@ PUBLIC_MODULES = (
     "kactors.testing",
     "kactors.testing.raft",
 )
-
-deprecated_names.install()

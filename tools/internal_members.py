@@ -1,8 +1,8 @@
 """The members of public classes that the reference of the Python API leaves out.
 
 A member is internal if only kactors itself has a reason to use it. It cannot get a leading
-underscore if other modules of kactors call it, or if a release has shown it
-(``tests/released_api.txt``). A member that users call or override does not belong here.
+underscore if other modules of kactors call it. A member that users call or override does not
+belong here.
 """
 
 import pkgutil

@@ -2,8 +2,6 @@
 
 Every run of pytest imports it, so it imports the rest of kactors only when a test needs that. Only
 the marker ``kactors`` needs the Kubernetes model; `kactors.operators.marked_tests` runs such tests.
-
-PYTEST_DONT_REWRITE: `kactors.deprecated_names` loads this module, which pytest would warn about.
 """
 
 import gc

@@ -1,4 +1,4 @@
-"""Guides, scenarios and examples use only the public modules, and no deprecated name."""
+"""Guides, scenarios and examples use only the public modules."""
 
 import re
 import subprocess
@@ -48,15 +48,15 @@ def test_guides_use_only_public_names():
     assert {name: names for name, names in found.items() if names} == {}
 
 
-def test_an_internal_module_and_a_deprecated_name_are_objected_to():
+def test_an_internal_module_and_an_unknown_name_are_objected_to():
     text = """
-        from kactors.actors import (Actor, Asker)
+        from kactors.actors import (Actor, Cell)
         from kactors.actors.world import World
         See `kactors.faults.Crash`, `kactors.faults.host`, and the label `kactors.dev/v1`.
     """
 
     assert private_names(text) == [
-        "kactors.actors.Asker",
+        "kactors.actors.Cell",
         "kactors.actors.world.World",
         "kactors.faults.host",
     ]
