@@ -64,7 +64,7 @@ def test_hunt():
 
 
 def test_raft_hunt():
-    assert "2 schedules" in kactors("raft hunt --schedules 2 -j 2")
+    assert "2 schedules" in kactors("raft hunt --runs 2 -j 2")
 
 
 @pytest.mark.nightly

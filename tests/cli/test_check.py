@@ -58,7 +58,7 @@ def test_a_history_that_is_not_linearizable_exits_1(tmp_path: Path) -> None:
 
 def test_a_history_too_hard_for_the_budget_exits_3(tmp_path: Path) -> None:
     """Unknown is neither of the two, and the text says what to do."""
-    result = run(tmp_path, text(hopeless()), "--budget", "1000")
+    result = run(tmp_path, text(hopeless()), "--max-steps", "1000")
 
     assert result.exit_code == 3
     assert result.output.startswith("unknown: 22 operations\n")
@@ -67,7 +67,7 @@ def test_a_history_too_hard_for_the_budget_exits_3(tmp_path: Path) -> None:
 
 def test_a_time_limit_ends_the_search_too(tmp_path: Path) -> None:
     """A limit that is over before the search begins leaves it undecided."""
-    result = run(tmp_path, text(hopeless()), "--time-limit", "0.000001")
+    result = run(tmp_path, text(hopeless()), "--max-time", "0.000001")
 
     assert result.exit_code == 3
 
@@ -161,7 +161,7 @@ def test_the_time_limit_counts_reading(tmp_path: Path) -> None:
     path = tmp_path / "long.jsonl"
     path.write_text(line * 200_000)
 
-    found = CliRunner().invoke(check, [str(path), "--time-limit", "0.2s"])
+    found = CliRunner().invoke(check, [str(path), "--max-time", "0.2s"])
 
     assert found.exit_code == 3
     assert found.output == "unknown: the time limit ended while the history was being read\n"
@@ -171,7 +171,7 @@ def test_wrong_usage_exits_2(tmp_path: Path) -> None:
     """A missing file, a directory and an impossible budget are named; there is no traceback."""
     missing = CliRunner().invoke(check, [str(tmp_path / "nothing")])
     directory = CliRunner().invoke(check, [str(tmp_path)])
-    budget = run(tmp_path, text(GOOD), "--budget", "0")
+    budget = run(tmp_path, text(GOOD), "--max-steps", "0")
 
     assert [one.exit_code for one in (missing, directory, budget)] == [2] * 3
     assert all("Error" in one.output for one in (missing, directory, budget))

@@ -53,7 +53,9 @@ def test_a_mutant_that_is_not_found_exits_1() -> None:
 
 
 def test_the_hunt_for_a_mutant_ends_with_its_budget() -> None:
-    result = run("--corpus=tests.cli.planted", "--only=toy-blind", "--tries=1", "--budget=0.05")
+    result = run(
+        "--corpus=tests.cli.planted", "--only=toy-blind", "--tries=1", "--cpu-time-per-try=0.05"
+    )
 
     assert "0 of 1 mutants found" in result.stdout
 

@@ -64,7 +64,7 @@ def test_a_hunt_lists_the_states_that_it_never_reached(tmp_path: Path) -> None:
     """They are information, so no warning names them."""
     file = tmp_path / "hunt.json"
 
-    result = run("hunt", "--schedules", "2", "--members", "1", "--jobs", "1", "--json", str(file))
+    result = run("hunt", "--runs", "2", "--members", "1", "--jobs", "1", "--json", str(file))
 
     body = json.loads(file.read_text())
     never = body["states_never_reached"]
@@ -81,7 +81,7 @@ def test_a_hunt_in_processes_is_the_hunt(tmp_path: Path) -> None:
     """Two workers do what one loop does: the sums and the faults are equal."""
     file = tmp_path / "hunt.json"
 
-    result = run("hunt", "--schedules", "16", "--seed", "5", "--jobs", "2", "--json", str(file))
+    result = run("hunt", "--runs", "16", "--seed", "5", "--jobs", "2", "--json", str(file))
 
     body, alone = json.loads(file.read_text()), hunt(5, range(16), scope=Scope(aimed=True))
     assert "No violation in 16 schedules." in result.stdout
@@ -98,7 +98,7 @@ def test_a_hunt_in_processes_is_the_hunt(tmp_path: Path) -> None:
 @pytest.mark.usefixtures("jobs_here")
 def test_faults_that_were_never_felt_are_named() -> None:
     """A hunt that tested nothing of a kind does not pass for one that did."""
-    result = run("hunt", "--schedules", "1", "--strict")
+    result = run("hunt", "--runs", "1", "--strict")
 
     assert result.exit_code == 3
     assert "never had an effect, so it was not tested: " in result.stdout.splitlines()[1]
@@ -112,7 +112,7 @@ def test_a_plain_class_is_not_warned_of_torn_writes_that_it_cannot_have(
 ) -> None:
     monkeypatch.setattr(sys, "path", [*sys.path, str(GUIDES)])
 
-    result = run("hunt", "--implementation", "plain_raft:Raft", "--schedules", "30", "--json", "-")
+    result = run("hunt", "--implementation", "plain_raft:Raft", "--runs", "30", "--json", "-")
 
     body = json.loads(result.stdout)
     assert "torn write" in body["never_felt"]
@@ -144,7 +144,7 @@ class Mine(MinimalRaft):
     monkeypatch.setattr(sys, "path", [*sys.path, str(GUIDES)])
     mine = ("--implementation", "raft_of_mine:Mine")
 
-    result = run("hunt", "--schedules", "400", "--jobs", "1", *mine)
+    result = run("hunt", "--runs", "400", "--jobs", "1", *mine)
 
     assert result.exit_code == 1
     assert "then forgot its vote" in result.stdout.splitlines()[0]
@@ -177,7 +177,7 @@ def test_what_is_no_raft_is_refused(name: str, problem: str) -> None:
 def test_what_a_hunt_finds_is_explained(tmp_path: Path) -> None:
     """Shrunk schedule, transcript and page; the JSON holds the same text, alone on stdout."""
     with raft_mutant("vote-forgotten-at-restart").apply():  # it needs few faults
-        result = run("hunt", "--runs=400", "--fault=reboot", f"--pages={tmp_path}", "--json=-")
+        result = run("hunt", "--runs=400", "--fault=reboot", f"--replays={tmp_path}", "--json=-")
 
     body = json.loads(result.stdout)
     assert result.exit_code == 1
@@ -202,7 +202,7 @@ def test_an_interrupted_hunt_reports_what_it_has(
         raise KeyboardInterrupt
 
     monkeypatch.setattr("kactors.search.workers.run_series", interrupted)
-    result = run("hunt", "--schedules", "500", "--json", str(file))
+    result = run("hunt", "--runs", "500", "--json", str(file))
 
     assert result.exit_code == 3
     assert "Interrupted: the result below" in result.stderr
@@ -226,7 +226,7 @@ def test_a_failure_is_on_disk_before_it_is_shrunk(
 
     monkeypatch.setattr(RaftSubject, "quicker", interrupted)
     with MUTANT.apply():
-        result = run("hunt", "--schedules", "400", "--pages", str(tmp_path))
+        result = run("hunt", "--runs", "400", "--replays", str(tmp_path))
 
     assert result.exit_code == 1
     assert "Interrupted: the schedule below is not fully shrunk." in result.stderr
@@ -252,7 +252,7 @@ def test_shrinking_shows_its_progress_and_ends_at_the_time_limit(
     monkeypatch.setattr(runner.Runner, "is_late", lambda _: next(answers))
     monkeypatch.setattr(progress, "time", SimpleNamespace(monotonic=count(step=60).__next__))
     with MUTANT.apply():
-        result = run("hunt", "--time-limit", "1h", "--pages", str(tmp_path))
+        result = run("hunt", "--max-time", "1h", "--replays", str(tmp_path))
 
     assert 0 < len(re.findall(r"shrinking the schedule: .*faults left", result.stderr)) <= 4
     assert "The time limit has passed: the schedule below is not fully shrunk." in result.stderr
@@ -266,7 +266,7 @@ def test_ctrl_c_ends_a_hunt_in_processes(tmp_path: Path) -> None:
     file = tmp_path / "hunt.json"
     command = [sys.executable, "-c", INTERRUPTIBLE, "raft", "hunt", "--jobs", "1"]
     with subprocess.Popen(
-        [*command, "--schedules", "100000", "--json", str(file)],
+        [*command, "--runs", "100000", "--json", str(file)],
         stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
     ) as hunting:  # fmt: skip
         assert hunting.stderr is not None
@@ -283,7 +283,7 @@ def test_ctrl_c_ends_a_hunt_in_processes(tmp_path: Path) -> None:
 @pytest.mark.usefixtures("jobs_here", "runs_not_cut_off")
 def test_a_time_limit_ends_a_hunt() -> None:
     """The number of schedules is no limit then."""
-    result = run("hunt", "--time-limit", "0.1s", "--members", "3", "--only", "safety")
+    result = run("hunt", "--max-time", "0.1s", "--members", "3", "--only", "safety")
 
     assert result.stdout.startswith("The time limit ended the hunt after ")
 
@@ -323,7 +323,7 @@ def test_a_worker_that_is_killed_is_reported(monkeypatch: pytest.MonkeyPatch) ->
                     yield JobResult(next(numbers), result)
 
     monkeypatch.setattr("kactors.search.workers.run_series", some_die)
-    result = run("hunt", "--schedules", "4", "--jobs", "1")
+    result = run("hunt", "--runs", "4", "--jobs", "1")
 
     assert result.exit_code == 3
     death = "the worker on kactors.raft, schedule 1, was killed by SIGKILL, "
@@ -336,7 +336,7 @@ def test_a_worker_that_is_killed_is_reported(monkeypatch: pytest.MonkeyPatch) ->
 def test_a_file_that_cannot_be_written_costs_the_file_and_not_the_result(tmp_path: Path) -> None:
     """Hours of work should not end there."""
     file = str(tmp_path / "nowhere" / "hunt.json")
-    result = run("hunt", "--schedules", "1", "--jobs", "1", "--json", file)
+    result = run("hunt", "--runs", "1", "--jobs", "1", "--json", file)
 
     assert result.stdout.startswith("No violation in 1 schedule.")
     assert "there is no directory" in " ".join(result.stderr.split())

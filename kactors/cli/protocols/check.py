@@ -11,7 +11,6 @@ from kactors.checking.linearizability import DEFAULT_BUDGET
 from kactors.cli.common.options import json_option
 from kactors.cli.common.output import echo, echo_notices, prints_text
 from kactors.cli.common.shared_options import (
-    RenamedOption,
     accept_options,
     is_given,
     max_time_option,
@@ -45,14 +44,12 @@ from kactors.evidence.acceptance import Acceptance
 )
 @click.option(
     "--max-steps",
-    cls=RenamedOption,
-    earlier=["--budget"],
     type=click.IntRange(min=1),
     default=DEFAULT_BUDGET,
     show_default=True,
     help="Maximum number of search steps before giving up.",
 )
-@max_time_option(earlier=["--time-limit"])
+@max_time_option()
 @accept_options
 @report_option
 @json_option

@@ -11,9 +11,8 @@ import click
 from kactors.cli.common.options import POSITIVE_DURATION, fault_plan_option
 from kactors.cli.common.output import writable_directory
 from kactors.cli.common.searching import Search, all_failures_option, search_options, shrink_option
-from kactors.cli.common.shared_options import spelling_of, warn_given
+from kactors.cli.common.shared_options import is_given, warn_given
 from kactors.console.plain_text import counted
-from kactors.console.search_options import MAX_TIME, RUNS
 from kactors.evidence.notice import Notice
 
 if TYPE_CHECKING:
@@ -213,7 +212,8 @@ def _concurrency(value: str, nodes: int) -> int:
     show_default=True,
     help="Directory for histories, results and the logs of the nodes.",
 )
-@search_options(1, faults_text="none", earlier={RUNS: ["--test-count"], MAX_TIME: ["--budget"]})
+@search_options(1, faults_text="none")
+@click.option("--test-count", type=click.IntRange(min=1), hidden=True)  # Maelstrom's --runs
 @shrink_option()
 @all_failures_option
 @click.argument("args", nargs=-1, metavar="[-- ARGS]...")
@@ -223,6 +223,7 @@ def maelstrom(
     /,
     search: Search,
     store: Path,
+    test_count: int | None,
     *,
     shrink: bool,
     keep_going: bool,
@@ -258,6 +259,7 @@ def maelstrom(
     from kactors.testing.maelstrom.run import save
     from kactors.testing.maelstrom.source import MaelstromSource
 
+    runs = _runs_wanted(search, test_count)
     folder = context.with_resource(writable_directory(store))
     log_length = 10 if options.pop("log_stderr") else 3
     accepted = tuple(rule.value for rule in search.acceptance.rules)
@@ -267,8 +269,6 @@ def maelstrom(
     def keep_latest(run: Run) -> None:
         outcomes[:] = [run.outcome] if run.outcome else outcomes
 
-    # The earlier spelling only ever shortened a series, which has one test by default.
-    runs = search.runs if spelling_of("max_time") == "--budget" else search.runs_wanted
     try:
         campaign, failed = SubjectHunt(
             source=MaelstromSource(settings),
@@ -300,6 +300,18 @@ def maelstrom(
     body = report.as_json(campaign, outcome, search.runner.wall_s)
     search.write(campaign, body, "\n".join(lines) + failures_text(campaign), judgement)
     context.exit(judgement.exit_status)
+
+
+def _runs_wanted(search: Search, test_count: int | None) -> int | None:
+    """Return the number of runs, which ``--runs`` or Maelstrom's ``--test-count`` gives."""
+    if test_count is None:
+        return search.runs_wanted
+    if is_given("runs") and search.runs != test_count:
+        raise click.UsageError(
+            "--runs and --test-count are two names of one option, and have different values: give "
+            "only --runs"
+        )
+    return test_count
 
 
 def _settings(

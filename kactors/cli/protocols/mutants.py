@@ -9,8 +9,6 @@ import click
 from kactors.cli.common.options import DURATION, markdown_option
 from kactors.cli.common.planted_bugs import corpus_option, hunt_bugs, only_option
 from kactors.cli.common.searching import Search, search_options, shrink_option
-from kactors.cli.common.shared_options import RenamedOption
-from kactors.console.search_options import MAX_TIME
 
 
 @click.command()
@@ -27,20 +25,13 @@ from kactors.console.search_options import MAX_TIME
 @click.option(
     "--cpu-time-per-try",
     "cpu_s",
-    cls=RenamedOption,
-    earlier=["--budget"],
     type=DURATION,
     default="300s",
     show_default=True,
     metavar="DURATION",
     help="Give up a try after this CPU time.",
 )
-@search_options(
-    None,
-    runs_text="as many in each try as its CPU time allows",
-    earlier={MAX_TIME: ["--time-limit"]},
-    has_verdict=False,
-)
+@search_options(None, runs_text="as many in each try as its CPU time allows", has_verdict=False)
 @shrink_option()
 @markdown_option
 @click.pass_context

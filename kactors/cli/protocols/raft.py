@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
+from typing import IO, TYPE_CHECKING, Final
 
 import attrs
 import click
@@ -22,9 +21,8 @@ from kactors.cli.common.searching import (
     search_options,
     shrink_option,
 )
-from kactors.cli.common.shared_options import accept_options, fault_option, is_given, warn_given
+from kactors.cli.common.shared_options import accept_options, fault_option, warn_given
 from kactors.console.safe_output import write_text
-from kactors.console.search_options import MAX_TIME, RUNS
 from kactors.search.user_code import import_from
 
 if TYPE_CHECKING:
@@ -32,8 +30,6 @@ if TYPE_CHECKING:
     from kactors.raft.trace import TraceEvent
     from kactors.testing.raft.run import RaftOutcome
     from kactors.testing.raft.subject import Scope
-
-CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
 _MEMBERS_MAX: Final = 7
 
@@ -122,17 +118,6 @@ spec_option: Final = click.option(
 )
 
 
-def _pages_option(*, hidden: bool) -> Callable[[CommandT], CommandT]:
-    return click.option(
-        "--pages",
-        type=click.Path(file_okay=False, path_type=Path),
-        default=".",
-        show_default=True,
-        hidden=hidden,
-        help="Directory for the HTML diagram of a failure.",
-    )
-
-
 @click.group()
 def raft() -> None:
     """Search for bugs in a Raft implementation with random faults."""
@@ -144,10 +129,9 @@ def raft() -> None:
 @only_option
 @known_option
 @spec_option
-@search_options(2000, earlier={RUNS: ["--schedules"], MAX_TIME: ["--time-limit"]})
+@search_options(2000)
 @shrink_option()
 @all_failures_option
-@_pages_option(hidden=True)
 @click.pass_context
 def hunt_command(
     context: click.Context,
@@ -155,7 +139,6 @@ def hunt_command(
     members: tuple[int, ...],
     only: str | None,
     known: tuple[str, ...],
-    pages: Path,
     search: Search,
     *,
     specification: bool,
@@ -170,9 +153,8 @@ def hunt_command(
 
     An --implementation first gets a few checks without faults, or with one restart.
 
-    A failure is saved in --replays at once, and then shrunk. Its diagram goes there too if
-    --replays is given, and otherwise to the working directory. Ctrl-C ends the hunt and reports
-    the runs so far.
+    A failure is saved in --replays at once, and then shrunk. Its diagram goes there too. Ctrl-C
+    ends the hunt and reports the runs so far.
 
     Examples:
       kactors raft hunt --implementation myraft_hunt
@@ -198,9 +180,7 @@ def hunt_command(
             implementation, members, only, search.faults, specification, known, aimed=True
         )
     scope = attrs.evolve(scope, accepted=[rule.value for rule in search.acceptance.rules])
-    # Earlier releases had no --replays, and their users look for the diagram where it was.
-    pages = search.replays if is_given("replays") and not is_given("pages") else pages
-    source = RaftSource(implementation, scope, pages)
+    source = RaftSource(implementation, scope, search.replays)
     began_s = cpu_s()
     checks: list[RaftOutcome] = []
 
@@ -297,7 +277,13 @@ def _scope(
     help="Write a trace for the TLA+ specification of etcd/raft to FILE, as JSON lines.",
 )
 @shrink_option()
-@_pages_option(hidden=False)
+@click.option(
+    "--pages",
+    type=click.Path(file_okay=False, path_type=Path),
+    default=".",
+    show_default=True,
+    help="Directory for the HTML diagram of a failure.",
+)
 @click.pass_context
 def replay(
     context: click.Context,

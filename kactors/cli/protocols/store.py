@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import IO, TYPE_CHECKING, Final
 
 import attrs
@@ -13,7 +12,6 @@ from kactors.cli.common.progress import progress
 from kactors.cli.common.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.cli.common.shared_options import warn_given
 from kactors.console.safe_output import warn_unwritten, write_text
-from kactors.console.search_options import MAX_TIME, RUNS
 
 if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement
@@ -29,16 +27,9 @@ _INTERRUPTED: Final = "the command was interrupted before the run had ended"
 
 @click.command()
 @click.argument("name", metavar="STORE")
-@search_options(
-    50,
-    faults_text="the store's own list",
-    earlier={RUNS: ["--schedules"], MAX_TIME: ["--time-limit"]},
-)
+@search_options(50, faults_text="the store's own list")
 @shrink_option()
 @all_failures_option
-@click.option(  # the earlier form of `kactors replay FILE`
-    "--replay", type=click.Path(exists=True, dir_okay=False, path_type=Path), hidden=True
-)
 @click.option(
     "--schedule",
     "number",
@@ -69,7 +60,6 @@ def store(
     context: click.Context,
     name: str,
     search: Search,
-    replay: Path | None,
     number: int | None,
     operations: tuple[str, ...],
     history: IO[str] | None,
@@ -111,13 +101,11 @@ def store(
     from kactors.testing.stores import StoreError, report
     from kactors.testing.stores.source import StoreSource
 
-    if replay is not None and number is not None:
-        raise click.UsageError("--replay and --schedule both name a schedule: give one of them")
-    is_hunt = replay is None and number is None and not no_faults
+    is_hunt = number is None and not no_faults
     accepted = tuple(rule.value for rule in search.acceptance.rules)
     source = StoreSource(name, search.faults, operations, accepted)
     try:
-        if replay is None and not no_faults:
+        if not no_faults:
             with (
                 search.runner.enforced(),
                 progress("measuring how the store starts and fails over"),
@@ -136,8 +124,8 @@ def store(
                 hunt, search.runs_wanted, needs_outcome=history is not None
             )
         else:
-            campaign, outcome = _run_one(hunt, replay, number or 0, no_faults=no_faults)
-            left_out = report.other_workloads(outcome) if replay is None else []
+            campaign, outcome = _run_one(hunt, number or 0, no_faults=no_faults)
+            left_out = report.other_workloads(outcome)
             judgement = search.runner.judge(campaign, [*untested_faults(campaign), *left_out])
     except StoreError as problem:
         raise click.UsageError(str(problem)) from problem
@@ -145,7 +133,7 @@ def store(
         _write_history(history, None, _TIME_UP if isinstance(problem, TimeUp) else _INTERRUPTED)
         raise
     _write_history(history, outcome, _why_unfinished(search.runner))
-    if no_faults and replay is None and outcome is not None and outcome.kind == "start":
+    if no_faults and outcome is not None and outcome.kind == "start":
         text = f"the store does not work without faults: {outcome.violation}"
         raise click.UsageError("\n".join((text, *report.log_lines(outcome, whole=logs))))
     failed = outcome if outcome is not None and outcome.new_findings else None
@@ -216,20 +204,12 @@ def _hunt(
     return campaign, outcome, runner.judge(campaign, untested_faults(campaign), evidence)
 
 
-def _run_one(
-    hunt: SubjectHunt, file: Path | None, number: int, *, no_faults: bool
-) -> tuple[Campaign, StoreOutcome]:
-    """Run the schedule of a file, or that of a number."""
+def _run_one(hunt: SubjectHunt, number: int, *, no_faults: bool) -> tuple[Campaign, StoreOutcome]:
+    """Run the schedule with this number."""
     from kactors.faults import FaultPlan
-    from kactors.testing.stores.run import Schedule
-    from kactors.wire.documents import decoded
 
     warn_given(["runs", "jobs", "engine", "resume", "shrink", "keep_going"], "on a single run")
     if no_faults:
         warn_given(["faults"], "with --no-faults")
     schedule = hunt.subject.draw(hunt.seed, number)
-    if file is not None:
-        warn_given(["seed", "faults"], "with --replay, whose file has the schedule")
-        saved = Schedule.from_json(decoded(file.read_bytes(), lenient=True))
-        schedule = hunt.subject.accepting(saved, schedule.accepted)
     return hunt.run_one(attrs.evolve(schedule, plan=FaultPlan()) if no_faults else schedule)

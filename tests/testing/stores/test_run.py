@@ -32,7 +32,7 @@ needs_redis = pytest.mark.skipif(
 
 def replayed() -> tuple[int, str]:
     """Run the guide's replay file on the store in the current folder."""
-    command = ["store", str(GUIDE / "store.py"), "--replay", str(GUIDE / "stale.json")]
+    command = ["replay", str(GUIDE / "stale.json"), "--subject", str(GUIDE / "store.py")]
     result = CliRunner().invoke(main, command)
     return result.exit_code, result.output
 

@@ -65,7 +65,7 @@ def test_the_history_of_a_run_without_faults_can_be_checked(store, tmp_path):
 @pytest.mark.usefixtures("jobs_here")
 @pytest.mark.parametrize(("seconds", "status"), [(0, 0), (6.4, 3)])
 def test_a_hunt_with_hardly_an_answer_is_no_success(store, seconds, status):
-    result = store("--schedules", "2", seconds=seconds)
+    result = store("--runs", "2", seconds=seconds)
 
     assert result.exit_code == status, result.output
     assert ("too few requests were answered" in result.output) == bool(status)

@@ -257,8 +257,6 @@ def test_a_run_goes_on_after_an_accepted_promise(store):
     assert (status, body["violation"], accepted["id"]) == (1, second["text"], first["id"])
     replay = CliRunner().invoke(main, ["replay", body["file"], "--json", "-"])
     assert (replay.exit_code, json.loads(replay.stdout)["text"]) == (1, second["text"])
-    replayed = run("--replay", body["file"])[1]
-    assert [notice["id"] for notice in replayed["notices"]] == [second["id"], first["id"]]
     status, body = run("--accept", first["id"], "--accept", second["id"])
     assert (status, body["violation"], len(body["notices"])) == (0, None, 2)
 
