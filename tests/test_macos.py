@@ -60,7 +60,7 @@ def test_a_scenario_is_run_and_drawn():
 
 
 def test_hunt():
-    assert "2 runs" in kactors("hunt ipv6-alone --seeds 2 -j 1")
+    assert "2 runs" in kactors("hunt ipv6-alone --runs 2 -j 1")
 
 
 def test_raft_hunt():

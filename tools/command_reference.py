@@ -13,7 +13,7 @@ import click
 from kactors.cli.chaos.run_release import RunCommand
 from kactors.cli.main import GROUPS, main
 from kactors.console.search_options import SEARCH_OPTIONS
-from kactors.faults.names import EARLIER_NAMES, MEANINGS
+from kactors.faults.names import MEANINGS
 from kactors.faults.vocabulary import VOCABULARY
 from kactors.scenario.storms.storm import storm_fault_names
 from kactors.testing.maelstrom.nemesis import FAULTS as MAELSTROM_FAULTS
@@ -43,11 +43,10 @@ def fault_names() -> str:
         "stores": VOCABULARY,
         "Maelstrom": MAELSTROM_FAULTS,
     }
-    rows = ["| name | what happens | available for | deprecated name |", "|---|---|---|---|"]
+    rows = ["| name | what happens | available for |", "|---|---|---|"]
     for name, meaning in MEANINGS.items():
         having = ", ".join(subject for subject, names in subjects.items() if name in names)
-        earlier = ", ".join(f"`{old}`" for old, new in EARLIER_NAMES.items() if new == name)
-        rows.append(f"| `{name}` | {meaning} | {having} | {earlier} |")
+        rows.append(f"| `{name}` | {meaning} | {having} |")
     return "\n".join(rows)
 
 

@@ -5,7 +5,7 @@ is written beside the replay file of every failure.
 """
 
 import os
-from argparse import SUPPRESS, ArgumentTypeError
+from argparse import ArgumentTypeError
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -36,20 +36,17 @@ OFFERED: Final = {
     JOBS: "one for each core",
     REPLAYS: ".kactors",
 }
-_EARLIER: Final = {RUNS: "--kactors-seeds", REPLAYS: "--kactors-reports"}
 #: The other options that only a search reads.
 _FURTHER: Final = ("--kactors-replay", "--kactors-keep-going", "--kactors-timing")
 
 
 def add_search_options(group: pytest.OptionGroup) -> None:
-    """Add the options, and their hidden earlier spellings."""
+    """Add the options to those of pytest."""
     for option, default in OFFERED.items():
         settings: dict[str, Any] = {"metavar": option.metavar, "type": partial(_parse, option)}
         settings["action"] = "extend" if option is FAULT else "store"
         text = f"{option.help} (default: {default})"
         group.addoption(f"--kactors-{option.name}", help=text, **settings)
-        if option in _EARLIER:
-            group.addoption(_EARLIER[option], help=SUPPRESS, **settings)
     for option in (ACCEPT, ACCEPT_FILE):
         name = f"--kactors-{option.name}"
         group.addoption(name, action="append", default=[], metavar=option.metavar, help=option.help)
@@ -65,7 +62,7 @@ def given_search_options(config: pytest.Config) -> list[str]:
     defaults = {word.partition("=")[0] for word in config.getini("addopts")} - typed
     names = [f"--kactors-{option.name}" for option in OFFERED]
     given = []
-    for name in (*names, *_EARLIER.values(), *_FURTHER):
+    for name in (*names, *_FURTHER):
         value = config.getoption(name)
         if value is not None and value is not False and name not in defaults:  # 0 is a seed
             given.append(name)
@@ -116,10 +113,10 @@ class SearchSettings(NamedTuple):
         """Return the settings of a session.
 
         Raises:
-            UsageError: two spellings of an option have different values, or a value is invalid.
+            UsageError: a value is invalid.
         """
         runs, seed, max_time_s, faults, jobs, replays = (
-            _value_of(config, option) for option in OFFERED
+            config.getoption(f"--kactors-{option.name}") for option in OFFERED
         )
         if seed is not None and seed < 0:
             raise pytest.UsageError(
@@ -127,18 +124,6 @@ class SearchSettings(NamedTuple):
             )
         names = _fault_names(faults) if faults else ()
         return cls(runs, seed or 0, max_time_s, names, jobs, Path(replays or ".kactors"))
-
-
-def _value_of(config: pytest.Config, option: SearchOption) -> Any:
-    name = f"--kactors-{option.name}"
-    value = config.getoption(name)
-    earlier = config.getoption(_EARLIER[option]) if option in _EARLIER else None
-    if None not in (value, earlier) and value != earlier:
-        raise pytest.UsageError(
-            f"{name} and {_EARLIER[option]} are two names of one option, and have different "
-            f"values: give only {name}"
-        )
-    return earlier if value is None else value
 
 
 def _fault_names(given: list[str]) -> tuple[str, ...]:

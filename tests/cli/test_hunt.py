@@ -139,8 +139,8 @@ def test_an_interrupt_loses_no_failure(tmp_path: Path) -> None:
     assert f"kactors replay {replay}" in done.stdout
 
 
-@pytest.mark.parametrize("seeds", ["3:3", "5:1", "a:b", "", "0"])
-def test_seeds_are_a_number_or_a_range(tmp_path: Path, seeds: str) -> None:
+@pytest.mark.parametrize("seeds", ["3:3", "5:1", "a:b", "", "4"])
+def test_seeds_are_a_range(tmp_path: Path, seeds: str) -> None:
     done = call("hunt", tmp_path, "--seeds", seeds)
     assert done.exit_code == 2
     assert "is not a range A:B with A below B" in " ".join(done.output.split())
@@ -149,11 +149,11 @@ def test_seeds_are_a_number_or_a_range(tmp_path: Path, seeds: str) -> None:
 @pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
 def test_a_hunt_counts_runs_and_starts_of_clusters(tmp_path: Path) -> None:
-    """A number of seeds is spread over starts; a range shares one. Runs can go on when violated."""
+    """A number of runs is spread over starts; a range shares one. Runs can go on when violated."""
     (tmp_path / "failing.py").write_text(FAILING)
     common = ("hunt", tmp_path / "failing.py", "--jobs", 1, "--replays", tmp_path / "replays")
 
-    spread = call(*common, "--seeds", 2, "--keep-going", "--json", tmp_path / "out.json")
+    spread = call(*common, "--runs", 2, "--keep-going", "--json", tmp_path / "out.json")
     found = json.loads((tmp_path / "out.json").read_text())
     alike = call(*common, "--seeds", "0:2")
 
@@ -182,7 +182,7 @@ def test_a_directory_that_cannot_be_written_costs_the_files_alone(
     (tmp_path / "file").write_text("")
     nowhere = tmp_path / "file" / "x"
 
-    done = call("hunt", tmp_path / "failing.py", "--seeds", 1, "--jobs", 1, "--replays", nowhere,
+    done = call("hunt", tmp_path / "failing.py", "--runs", 1, "--jobs", 1, "--replays", nowhere,
                 "--resume", nowhere, "--report", nowhere, "--junit", nowhere, "--json", nowhere,
                 "--shrink")  # fmt: skip
 
@@ -207,7 +207,7 @@ def make():
     text = FAILING.replace("chaos_s=", "clients=(Clients(make()),), chaos_s=")
     (tmp_path / "failing.py").write_text(local + text)
 
-    done = call("hunt", tmp_path / "failing.py", "--seeds", 1, "--jobs", 1, "--replays",
+    done = call("hunt", tmp_path / "failing.py", "--runs", 1, "--jobs", 1, "--replays",
                 tmp_path / "replays", "--shrink")  # fmt: skip
 
     assert done.exit_code == 1
@@ -221,7 +221,7 @@ def test_shrinking_does_not_begin_after_the_time_limit(tmp_path: Path) -> None:
     (tmp_path / "failing.py").write_text(FAILING)
 
     done = call("hunt", tmp_path / "failing.py", "--jobs", 1, "--replays", tmp_path / "replays",
-                "--time-limit", "0.001s", "--shrink")  # fmt: skip
+                "--max-time", "0.001s", "--shrink")  # fmt: skip
 
     assert "1 run: 0 held, 1 violated" in done.stdout
     assert "The time limit ended the shrinking" in done.stderr
@@ -267,15 +267,15 @@ def test_a_hunt_goes_on_where_an_earlier_one_ended(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("jobs_here")
-def test_a_budget_of_time_ends_a_hunt(tmp_path: Path) -> None:
+@pytest.mark.usefixtures("jobs_here", "runs_not_cut_off")
+def test_a_time_limit_ends_a_hunt(tmp_path: Path) -> None:
     (tmp_path / "tiny.py").write_text(QUICK_LINES)
 
-    done = call("hunt", tmp_path / "tiny.py", "--budget", "1 moment", "--jobs", 1, "--json", "-")
+    done = call("hunt", tmp_path / "tiny.py", "--max-time", "1 moment", "--jobs", 1, "--json", "-")
 
     assert done.exit_code == 2
     assert "write 90s, 10m or 1h30m" in done.output
-    done = call("hunt", tmp_path / "tiny.py", "--budget", "0.1s", "--jobs", 1)
+    done = call("hunt", tmp_path / "tiny.py", "--max-time", "0.1s", "--jobs", 1)
     assert done.exit_code == 0
     assert "1 run: 1 held" in done.output
 

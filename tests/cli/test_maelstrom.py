@@ -94,7 +94,7 @@ def test_a_failure_ends_with_the_command_that_repeats_it(tmp_path: Path) -> None
     )
     arguments = ["-w", "broadcast", "--bin", str(EXAMPLES / "broadcast.py"), "--node-count", "2"]
     arguments += ["--time-limit", "3", "--rate", "10", "--store", str(tmp_path / "store")]
-    status, output = run("test", *arguments, "--faults", str(plan), "--replays", str(tmp_path))
+    status, output = run("test", *arguments, "--fault-plan", str(plan), "--replays", str(tmp_path))
     kept = tmp_path / "store" / "broadcast-0" / "faults.yaml"
 
     assert status == 1

@@ -71,12 +71,11 @@ def test_a_replay_file_has_the_program_that_was_tested(
     assert [one.program for one in replayed.programs if one.must_pause] == [tested]
 
 
-@pytest.mark.parametrize(("option", "is_late"), [("--max-cpu-time", True), ("--cpu-budget", False)])
-def test_a_cpu_time_of_zero_is_a_limit_except_in_the_earlier_spelling(monkeypatch, option, is_late):
+def test_a_cpu_time_of_zero_is_a_limit(monkeypatch):
     def stop(_target, _folder, runner, **_):
         raise InvalidScenario(f"late: {runner.left_s <= 0}")
 
     monkeypatch.setattr("kactors.operators.command.run_campaign", stop)
-    done = CliRunner().invoke(main, ["perturb", "lifecycle", "--controller", "x", option, "0"])
+    done = CliRunner().invoke(main, ["perturb", "lifecycle", "--controller=x", "--max-cpu-time=0"])
 
-    assert f"late: {is_late}" in done.stderr
+    assert "late: True" in done.stderr

@@ -1,4 +1,4 @@
-"""Every search has the same options, each works, and earlier spellings keep their meaning."""
+"""Every search has the same options, and each works."""
 
 import json
 from types import SimpleNamespace
@@ -20,7 +20,7 @@ from kactors.console.search_options import (
     SEARCH_OPTIONS,
 )
 from kactors.faults.names import MEANINGS
-from kactors.pytest_plugin.search_settings import OFFERED, SearchSettings
+from kactors.pytest_plugin.search_settings import OFFERED
 from kactors.scenario.storms.storm import storm_fault_names
 from kactors.testing.raft import OURS, Kind
 from kactors.testing.raft.schedules.fault_choice import NAMES, OPERATIONS, kinds_named
@@ -57,8 +57,9 @@ def all_commands():
 
 def lacking(command, wanted=SEARCH_OPTIONS):
     """Return the options that a command lacks, or has defined by itself."""
-    own = [getattr(parameter, "definition", None) for parameter in command.params]
-    return [option.name for option in wanted if not any(option is known for known in own)]
+    options = [parameter for parameter in command.params if isinstance(parameter, click.Option)]
+    own = {(one.opts[-1], one.metavar, (one.help or "").partition("  [")[0]) for one in options}
+    return [one.name for one in wanted if (f"--{one.name}", one.metavar, one.help) not in own]
 
 
 def call(*words):
@@ -93,31 +94,7 @@ def test_a_command_with_an_option_of_its_own_making_is_objected_to():
     assert lacking(whole) == ["runs"]
 
 
-@pytest.mark.parametrize(
-    ("name", "earlier", "parameter", "text", "value"),
-    [
-        ("hunt", "--time-limit", "max_time", "2m", 120),
-        ("hunt", "--budget", "max_time", "2m", 120),
-        ("perturb", "--budget", "max_time", "2m", 120),
-        ("perturb", "--pattern", "faults", "stale", ("stale",)),
-        ("raft hunt", "--schedules", "runs", "7", 7),
-        ("store", "--schedules", "runs", "7", 7),
-        ("maelstrom", "--test-count", "runs", "7", 7),
-        ("maelstrom", "--budget", "max_time", "2m", 120),
-        ("mutants", "--budget", "cpu_s", "0.5", 0.5),
-        ("check", "--budget", "max_steps", "9", 9),
-    ],
-)
-def test_an_earlier_spelling_is_hidden_and_keeps_its_meaning(name, earlier, parameter, text, value):
-    command = all_commands()[name]
-
-    context = command.make_context(name, [earlier, text], resilient_parsing=True)
-
-    assert context.params[parameter] == value
-    assert not any(earlier in option.opts for option in command.params)
-
-
-def test_the_time_limit_of_maelstrom_is_still_virtual():
+def test_the_time_limit_of_maelstrom_is_virtual():
     context = all_commands()["maelstrom"].make_context("", ["--bin=x", "--time-limit=5"])
 
     assert (context.params["time_limit"], context.params["max_time"]) == (5, None)
@@ -127,8 +104,6 @@ def test_the_time_limit_of_maelstrom_is_still_virtual():
 @pytest.mark.parametrize(
     ("line", "message"),
     [
-        ("raft hunt --runs 2 --schedules 3", "--runs and --schedules are two names of one option"),
-        ("hunt storm --budget 1m --time-limit 2m", "give only --max-time"),
         ("hunt storm --seeds 0:5 --runs 3", "--seeds and --runs contradict each other"),
         ("maelstrom --bin true --fault pause --nemesis kill", "give only --fault"),
         ("raft hunt --runs 0", "'0' is not a whole number of at least 1"),
@@ -146,16 +121,6 @@ def test_a_contradiction_or_an_unknown_fault_is_a_usage_error(line, message):
 
     assert result.exit_code == 2
     assert message in result.stderr
-
-
-def test_pytest_refuses_two_spellings_that_differ():
-    values = {"--kactors-runs": 2, "--kactors-seeds": 3}
-    config = SimpleNamespace(getoption=values.get)
-
-    with pytest.raises(pytest.UsageError, match="give only --kactors-runs"):
-        SearchSettings.of(config)
-    del values["--kactors-runs"]
-    assert SearchSettings.of(config).runs == 3
 
 
 def test_scenarios_and_raft_use_the_names_of_the_one_table():

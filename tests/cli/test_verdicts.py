@@ -90,7 +90,7 @@ def test_a_fault_after_the_end_of_the_run_is_inconclusive(command):
 @pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here", "runs_not_cut_off")
 def test_a_time_limit_says_how_many_runs_it_left_out():
-    done = call("hunt", file(QUICK_LINES), "--seeds", "0:9", "--time-limit", "0.001s")
+    done = call("hunt", file(QUICK_LINES), "--seeds", "0:9", "--max-time", "0.001s")
 
     assert done.exit_code == 0
     assert done.stdout.splitlines()[1].endswith(
@@ -106,7 +106,7 @@ def test_a_hunt_that_loses_every_worker_is_inconclusive(monkeypatch):
 
     monkeypatch.setattr("kactors.search.workers.run_series", all_die)
 
-    done = call("raft", "hunt", "--schedules", "5")
+    done = call("raft", "hunt", "--runs", "5")
 
     assert done.exit_code == 3
     assert done.stdout.startswith(
@@ -124,7 +124,7 @@ def test_a_hunt_that_loses_its_dask_scheduler_reports_the_runs_so_far(monkeypatc
 
     monkeypatch.setattr("kactors.search.workers.run_series", one_run)
 
-    done = call("raft", "hunt", "--schedules", "5", "--json", "-")
+    done = call("raft", "hunt", "--runs", "5", "--json", "-")
 
     assert (done.exit_code, json.loads(done.stdout)["schedules"]) == (3, 1)
     assert "the Dask scheduler has gone away" in done.stderr
@@ -144,7 +144,7 @@ def test_perturb_counts_the_plans_that_its_budget_left_out(monkeypatch):
     monkeypatch.setattr("kactors.search.limits.monotonic", lambda: now[0])
     after_plan = "kactors.operators.command._Progress.after_plan"
     monkeypatch.setattr(after_plan, lambda *_: now.__setitem__(0, 3601))
-    options = ("--controller", "kubelet", "--budget", "1h", "-j", "1", "--json", "-")
+    options = ("--controller", "kubelet", "--max-time", "1h", "-j", "1", "--json", "-")
     scaled = QUICK_LINES.replace("chaos_s", "script=[Scale('web', replicas=3, at_s=1)], chaos_s")
 
     done = call("perturb", file(scaled.replace("import At,", "import Scale, At,")), *options)
@@ -159,7 +159,7 @@ def test_perturb_counts_the_plans_that_its_budget_left_out(monkeypatch):
 def test_perturb_of_a_program_that_hangs_is_inconclusive():
     program = f"python {file(WAITING, 'waiting.py')}"
 
-    done = call("perturb", file(QUICK_LINES), "--program", program, "--pattern", "crash", "-j", "1")
+    done = call("perturb", file(QUICK_LINES), "--program", program, "--fault", "crash", "-j", "1")
 
     assert done.exit_code == 3, done.output
     assert "INCONCLUSIVE: waiting wrote nothing" in done.stdout
@@ -167,7 +167,7 @@ def test_perturb_of_a_program_that_hangs_is_inconclusive():
 
 def test_maelstrom_without_a_started_fault_is_inconclusive():
     plan = to_yaml(FaultPlan((Pause("n0", start=At(900), end=For(1)),)))
-    options = ("--time-limit", "1", "--node-count", "1", "--faults", file(plan, "late.yaml"))
+    options = ("--time-limit", "1", "--node-count", "1", "--fault-plan", file(plan, "late.yaml"))
 
     done = call("maelstrom", "-w", "unique-ids", "--bin", PAGE / "ids.py", *options, "-j", "1")
 

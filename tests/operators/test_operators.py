@@ -31,7 +31,7 @@ def perturbed(arguments: str, *options: str) -> tuple[Result, Any]:
 @pytest.mark.nightly
 @pytest.mark.usefixtures("deploy")
 def test_a_crash_is_tried_between_all_objects_and_random_values_raise_no_alarm() -> None:
-    done, result = perturbed("one-check", "--pattern=crash", "--workload=db-create")
+    done, result = perturbed("one-check", "--fault=crash", "--workload=db-create")
 
     (failure,) = result["failures"]
     assert (done.exit_code, result["untried"], failure["runs"], failure["faults"]) == (1, 0, 1, 1)
@@ -53,7 +53,7 @@ def test_a_crash_is_tried_between_all_objects_and_random_values_raise_no_alarm()
 @pytest.mark.nightly
 @pytest.mark.usefixtures("deploy")
 def test_the_past_comes_back_to_an_operator_that_runs_as_its_deployment_says() -> None:
-    options = ("--deployment=deploy/operator.yaml", "--pattern=stale", "--workload=recreate")
+    options = ("--deployment=deploy/operator.yaml", "--fault=stale", "--workload=recreate")
     _, result = perturbed("", *options)
 
     (failure,) = result["failures"]
@@ -68,7 +68,7 @@ def test_the_past_comes_back_to_an_operator_that_runs_as_its_deployment_says() -
 
 @pytest.mark.usefixtures("deploy", "quick_findings")
 def test_a_slow_operator_works_for_a_resource_that_is_gone() -> None:
-    _, result = perturbed("goes-on", "--pattern=slow", "--workload=recreate")
+    _, result = perturbed("goes-on", "--fault=slow", "--workload=recreate")
 
     (failure,) = result["failures"]
     assert "Secret db was created after the last finalizer" in failure["text"]
@@ -78,7 +78,7 @@ def test_a_slow_operator_works_for_a_resource_that_is_gone() -> None:
 @pytest.mark.usefixtures("deploy", "prompt_operator")
 @pytest.mark.reports("needless-writes")
 def test_work_for_a_resource_that_is_gone_is_a_warning_if_it_needs_no_fault() -> None:
-    _, result = perturbed("goes-on uncached", "--pattern=leaders", "--workload=recreate")
+    _, result = perturbed("goes-on uncached", "--fault=leaders", "--workload=recreate")
 
     assert result["warnings"][-1] == (
         "db-recreate: even without faults, Secret db was created after the last finalizer "
@@ -90,7 +90,7 @@ def test_work_for_a_resource_that_is_gone_is_a_warning_if_it_needs_no_fault() ->
 @pytest.mark.usefixtures("deploy", "prompt_operator")
 def test_the_late_write_of_a_former_leader_makes_a_duplicate() -> None:
     """The other writes of the leader, which name their objects, do no harm."""
-    done, result = perturbed("elect generated", "--pattern=leaders", "--workload=db-create")
+    done, result = perturbed("elect generated", "--fault=leaders", "--workload=db-create")
 
     (failure,) = result["failures"]
     assert (failure["runs"], result["untried"], result["skipped"]) == (1, 0, [])
@@ -103,7 +103,7 @@ def test_the_late_write_of_a_former_leader_makes_a_duplicate() -> None:
 @pytest.mark.slow
 @pytest.mark.usefixtures("deploy", "one_node")
 def test_runs_without_faults_wait_for_the_timer_of_an_operator() -> None:
-    done, result = perturbed("timer", "--pattern=crash", "--workload=db-create")
+    done, result = perturbed("timer", "--fault=crash", "--workload=db-create")
 
     assert (result["failures"], result["runs"]) == ([], 3), done.stdout
 
@@ -131,7 +131,7 @@ def test_a_run_ends_as_soon_as_it_has_rejoined_the_run_without_faults():
 @pytest.mark.slow
 @pytest.mark.usefixtures("deploy", "prompt_operator")
 def test_an_upgrade_is_a_workload() -> None:
-    options = ("--upgrade-from=python manager.py old", "--pattern=crash", "--workload=upgrade")
+    options = ("--upgrade-from=python manager.py old", "--fault=crash", "--workload=upgrade")
     done, _ = perturbed("", *options)
 
     assert done.exit_code == 0
@@ -142,16 +142,16 @@ def test_an_upgrade_is_a_workload() -> None:
 def test_a_kind_with_the_plural_of_a_built_in_one_is_followed(deploy: Path) -> None:
     for file in (deploy / "crd.yaml", Path("manager.py")):
         file.write_text(file.read_text().replace("databases", "jobs"))
-    done, _ = perturbed("", "--pattern=slow", "--workload=recreate")
+    done, _ = perturbed("", "--fault=slow", "--workload=recreate")
 
     assert done.exit_code == 0
     assert "stands still after patch jobs, number 1 (db): held" in done.stderr
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("deploy", "prompt_operator")
-def test_no_run_begins_after_the_budget() -> None:
-    done, result = perturbed("", "--budget=0.001s")
+@pytest.mark.usefixtures("deploy", "prompt_operator", "runs_not_cut_off")
+def test_no_run_begins_after_the_time_limit() -> None:
+    done, result = perturbed("", "--max-time=0.001s")
 
     assert (done.exit_code, result["complete"], result["workloads"]) == (3, False, ["db-create"])
     assert result["untried"] == result["plans"] > result["runs"] == 0
@@ -259,7 +259,7 @@ def test_an_error_that_lasts_without_faults_and_streaming_lists_are_named() -> N
     source = Path("manager.py").read_text()
     complaint = 'print("level=error msg=no binary"); time.sleep(2)'
     Path("manager.py").write_text(source.replace("time.sleep(2)", complaint))
-    done, result = perturbed("streams", "--budget=0.001s")
+    done, result = perturbed("streams", "--runs=1")
 
     assert "manager streams its lists, which are never old: --kubernetes 1.33" in done.stderr
     warning = result["warnings"][-1]
@@ -294,7 +294,7 @@ def test_missing_permissions_are_named_and_granted(deploy: Path) -> None:
         "subjects": [{"kind": "ServiceAccount", "name": "operator"}],
     }
     (deploy / "rights.json").write_text(json.dumps(binding))
-    _, result = perturbed("", "--deployment=deploy/operator.yaml", "--budget=0.001s")
+    _, result = perturbed("", "--deployment=deploy/operator.yaml", "--runs=1")
 
     assert result["workloads"] == ["db-create"]
     assert (

@@ -75,7 +75,7 @@ def test_an_ignored_sample_may_be_moved_and_a_failing_webhook_skipped(deploy):
 def test_the_nodes_and_the_secret_that_a_sample_asks_for_are_supplied():
     volume = {"name": "tls", "secret": {"secretName": "my-tls"}}
     rewrite(pod={"nodeSelector": {"disk": "ssd"}, "volumes": [volume], "containers": [MOUNTING]})
-    _, result = perturbed("pod", "--budget=0.001s")
+    _, result = perturbed("pod", "--runs=1")
 
     assert result["workloads"] == ["w-create"]
     assert result["warnings"][-2:] == [f"w-create: {ADDED_NODES}", f"w-create: {ADDED_SECRET}"]
@@ -84,7 +84,7 @@ def test_the_nodes_and_the_secret_that_a_sample_asks_for_are_supplied():
 @pytest.mark.slow
 @pytest.mark.usefixtures("prompt_operator")
 def test_an_operator_gets_the_crd_of_another_project_without_which_it_does_not_start():
-    _, result = perturbed("monitors", "--budget=0.001s")
+    _, result = perturbed("monitors", "--runs=1")
 
     assert result["workloads"] == ["w-create"]
     assert "needs ServiceMonitor.monitoring.coreos.com" in result["warnings"][-1]
@@ -108,7 +108,7 @@ def test_a_sample_gets_past_a_webhook_that_nobody_serves_and_into_the_watched_na
     (deploy / "webhook.yaml").write_text(WEBHOOK)
     text = (deploy / "sample.yaml").read_text()
     (deploy / "sample.yaml").write_text(text.replace("{name: db}", "{name: db, namespace: other}"))
-    _, result = test_operators.perturbed("", "--deployment=deploy/operator.yaml", "--budget=0.001s")
+    _, result = test_operators.perturbed("", "--deployment=deploy/operator.yaml", "--runs=1")
 
     assert result["workloads"] == ["db-create"]
     warnings = "\n".join(result["warnings"])
@@ -122,7 +122,7 @@ def test_the_schema_comes_from_the_crd_that_the_operator_creates():
     definition, sample = rewrite()
     Path("crd.json").write_text(json.dumps(definition))
     Path("widgets.yaml").write_text(json.dumps(sample))
-    done, _ = perturbed("installs", "--pattern=spec", "--workload=port-set")
+    done, _ = perturbed("installs", "--fault=spec", "--workload=port-set")
 
     assert "widget has created these CRDs itself: widgets.example.test" in done.stderr
     assert "spec.service.port = 31002, and then this is taken back (changes Service)" in done.stderr

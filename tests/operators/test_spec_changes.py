@@ -29,7 +29,7 @@ def perturbed(bugs, *options):
 @pytest.mark.usefixtures("widgets", "prompt_operator")
 def test_each_rule_finds_its_bug_once_and_the_reports_have_them():
     reports = ("--report=report.html", "--junit=junit.xml")
-    done, result = perturbed("merges once ignores crashes remembers", "--pattern=spec", *reports)
+    done, result = perturbed("merges once ignores crashes remembers", "--fault=spec", *reports)
 
     failures = {failure["signature"]: failure for failure in result["failures"]}
     assert len(failures) == len(result["failures"])
@@ -55,7 +55,7 @@ def test_each_rule_finds_its_bug_once_and_the_reports_have_them():
 @pytest.mark.slow
 @pytest.mark.usefixtures("widgets", "one_node")
 def test_an_operator_that_declines_a_change_holds_and_a_resumed_campaign_repeats_no_run():
-    options = ("--pattern=spec", "--resume=state.jsonl")
+    options = ("--fault=spec", "--resume=state.jsonl")
     done, result = perturbed("declines", *options)
     saved = Path("state.jsonl").read_text()
     Path("state.jsonl").write_text(saved.replace("not supported", "is recorded") + '{"of": "cut')
@@ -92,13 +92,13 @@ def test_an_operator_that_waits_for_a_greeting_is_not_tested_until_a_stand_in_an
 @pytest.mark.slow
 @pytest.mark.usefixtures("widgets", "prompt_operator")
 def test_a_config_map_that_is_read_by_name_is_applied_and_its_absence_is_named():
-    done, _ = perturbed("defaults", "--budget=0.001s")
+    done, _ = perturbed("defaults", "--runs=1")
     assert "objects that do not exist: ConfigMap widget-defaults" in done.stderr
 
     Path("more.yaml").write_text(
         "{apiVersion: v1, kind: ConfigMap, metadata: {name: widget-defaults}}"
     )
-    done, _ = perturbed("defaults", "--budget=0.001s", "--samples=more.yaml")
+    done, _ = perturbed("defaults", "--runs=1", "--samples=more.yaml")
     assert "w-create: 2 writes" in done.stderr
 
 
@@ -110,7 +110,7 @@ def test_a_change_after_which_the_operator_adds_to_the_spec_is_named_and_spoils_
     manifests.write_text(
         manifests.read_text().replace(field, f"\n              noted: {{type: boolean}}{field}")
     )
-    _, result = perturbed("notes", "--pattern=spec", "--workload=service", "--runs=2")
+    _, result = perturbed("notes", "--fault=spec", "--workload=service", "--runs=2")
 
     (warning,) = (text for text in result["warnings"] if "has added to the spec" in text)
     assert result["runs"] > 1
@@ -130,7 +130,7 @@ def test_a_change_after_which_the_operator_adds_to_the_spec_is_named_and_spoils_
     ],
 )
 def test_a_violation_is_a_finding_in_whichever_run_it_comes(bugs, workload, headline, cause, words):
-    _, result = perturbed(bugs, "--pattern=spec", f"--workload={workload}")
+    _, result = perturbed(bugs, "--fault=spec", f"--workload={workload}")
     (failure,) = result["failures"]
 
     assert (failure["signature"], failure["what"]) == (f"spec: {headline}", cause)
@@ -149,7 +149,7 @@ def move_to_kube_system():
 @pytest.mark.usefixtures("widgets", "one_node")
 def test_an_operator_with_pods_in_kube_system_may_be_waiting_for_them():
     move_to_kube_system()
-    _, result = perturbed("pod once remembers", "--pattern=spec", "--workload=port-set")
+    _, result = perturbed("pod once remembers", "--fault=spec", "--workload=port-set")
 
     assert "spec: a change is not applied" not in [one["signature"] for one in result["failures"]]
 
@@ -158,7 +158,7 @@ def test_an_operator_with_pods_in_kube_system_may_be_waiting_for_them():
 @pytest.mark.usefixtures("widgets", "prompt_operator")
 def test_the_objects_of_an_operator_in_kube_system_are_judged():
     move_to_kube_system()
-    _, result = perturbed("merges", "--pattern=spec", "--workload=service.fields", "--runs=1")
+    _, result = perturbed("merges", "--fault=spec", "--workload=service.fields", "--runs=1")
     (failure,) = result["failures"]
 
     assert "Service kube-system/w still has metadata.annotations." in failure["text"]
@@ -169,7 +169,7 @@ def test_the_objects_of_an_operator_in_kube_system_are_judged():
 def test_a_field_that_gets_its_default_back_is_not_taken_for_an_addition_to_the_spec():
     manifests = Path("widgets.yaml")
     manifests.write_text(manifests.read_text().replace("minimum: 1", "default: 80"))
-    _, result = perturbed("", "--pattern=spec", "--workload=port-removed", "--runs=1")
+    _, result = perturbed("", "--fault=spec", "--workload=port-removed", "--runs=1")
 
     assert result["runs"] == 1
     assert "has added to the spec" not in str(result["warnings"])

@@ -77,7 +77,7 @@ def test_it(cluster):
     with open("runs", "a") as runs:
         runs.write("x")
 """,
-        "--kactors-seeds=5",
+        "--kactors-runs=5",
     )
 
     result.assert_outcomes(passed=1)

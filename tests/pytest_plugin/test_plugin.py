@@ -257,7 +257,7 @@ def test_goals(cluster):
     cluster.apply(deployment("web", replicas=1))
     cluster.settle()
 """,
-        "--kactors-reports=test_it.py/reports",
+        "--kactors-replays=test_it.py/reports",
     )
 
     result.assert_outcomes(passed=2, failed=1)

@@ -31,7 +31,7 @@ def summary_of(plugin):
     ("arguments", "named"),
     [
         ("--kactors-seed=0 --kactors-keep-going", "--kactors-seed, --kactors-keep-going"),
-        ("--kactors-seeds 3 --kactors-replay 7", "--kactors-seeds, --kactors-replay"),
+        ("--kactors-runs 3 --kactors-replay 7", "--kactors-runs, --kactors-replay"),
         ("--kactors-jobs=2", "--kactors-jobs"),
         ("--kactors-runs=3 --collect-only", ""),
         ("--kactors-strict", ""),

@@ -19,7 +19,6 @@ from kactors.cli.common.searching import (
     seeds_option,
     shrink_option,
 )
-from kactors.console.search_options import MAX_TIME
 
 _SEEDS: Final = 20
 
@@ -31,7 +30,6 @@ _SEEDS: Final = 20
     None,
     runs_text=f"those of {_SEEDS} seeds for each bug",
     faults_text="those of each bug's scenario",
-    earlier={MAX_TIME: ["--time-limit"]},
     has_verdict=False,
 )
 @seeds_option

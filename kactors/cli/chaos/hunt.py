@@ -25,7 +25,6 @@ from kactors.cli.common.searching import (
     shrink_option,
 )
 from kactors.cli.common.shared_options import is_given, refuse_given
-from kactors.console.search_options import MAX_TIME
 
 
 class _ScenarioOrSubject(ScenarioFile):
@@ -44,7 +43,6 @@ class _ScenarioOrSubject(ScenarioFile):
     20,
     runs_text=f"20 of each scenario, {SUBJECT_RUNS} of a Subject, or as many as --max-time allows",
     faults_text="those of the scenario",
-    earlier={MAX_TIME: ["--time-limit", "--budget"]},
 )
 @seeds_option
 @shrink_option(None, "shrink only for a Subject")

@@ -13,7 +13,6 @@ from kactors.cli.common.output import echo
 from kactors.cli.common.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.cli.main import inconclusive_if_interrupted
 from kactors.console.plain_text import counted
-from kactors.console.search_options import MAX_TIME, RUNS
 from kactors.console.terminal_text import shell_command
 from kactors.evidence.supervision_log import quiet_supervisors
 from kactors.evidence.verdict import Coverage, judge
@@ -88,7 +87,7 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
 
     @click.command(help=f"Search for a schedule in which {make().name} fails.")
     @inconclusive_if_interrupted()
-    @search_options(SUBJECT_RUNS, earlier={RUNS: ["--schedules"], MAX_TIME: ["--time-limit"]})
+    @search_options(SUBJECT_RUNS)
     @click.option(
         "--replay", type=click.IntRange(min=0), metavar="NUMBER", help="Run only this schedule."
     )

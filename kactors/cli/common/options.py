@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 import click
 
 from kactors.cli.common.output import OutputPath
-from kactors.cli.common.shared_options import Parsed, RenamedOption
+from kactors.cli.common.shared_options import Parsed
 from kactors.console.search_options import parse_duration, parse_positive_duration
 from kactors.errors import KactorsError
 
@@ -131,15 +131,7 @@ class _TextFile(click.File):
 
 def fault_plan_option(parameter: str, text: str) -> Callable[[CommandT], CommandT]:
     """Return the option ``--fault-plan``, whose value is an open file."""
-    return click.option(
-        "--fault-plan",
-        parameter,
-        cls=RenamedOption,
-        earlier=["--faults"],
-        type=_TextFile("rb"),
-        metavar="FILE",
-        help=text,
-    )
+    return click.option("--fault-plan", parameter, type=_TextFile("rb"), metavar="FILE", help=text)
 
 
 def parse_endpoints(

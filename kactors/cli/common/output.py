@@ -18,12 +18,8 @@ from kactors.console.terminal_text import printable
 if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement
 
-    _FileType = click.ParamType[IO[str]]
-else:
-    _FileType = click.ParamType  # generic since click 8.5
 
-
-class OutputPath(_FileType):
+class OutputPath(click.ParamType[IO[str]]):
     """A file to write, or '-' for standard output; the command receives it as a text file.
 
     The file is replaced as a whole, by each `safe_output.write_text`. If the command fails

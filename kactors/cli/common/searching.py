@@ -8,17 +8,13 @@ runs with ``search.runner``, and reports them with `Search.write`. If it is cut 
 
 The results of all runs together are a `Campaign`. A `Judgement` is the verdict on them (passed,
 failed or inconclusive), with its warnings and its exit status.
-
-Some options had other names in earlier releases. These *earlier spellings* are hidden from the
-help, but keep working with the meaning that they had.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import wraps
-from math import inf
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
@@ -29,6 +25,7 @@ from kactors.cli.common.options import json_option, strict_option
 from kactors.cli.common.output import echo, prints_text
 from kactors.cli.common.progress import Terminal
 from kactors.cli.common.shared_options import (
+    Parsed,
     accept_options,
     fault_option,
     is_given,
@@ -37,11 +34,10 @@ from kactors.cli.common.shared_options import (
     replays_option,
     report_option,
     shared_option,
-    spelling_of,
     warn_given,
 )
 from kactors.console.safe_output import write_baseline, write_json, write_text
-from kactors.console.search_options import JOBS, RESUME, RUNS, SEED, SearchOption
+from kactors.console.search_options import JOBS, RESUME, RUNS, SEED
 from kactors.console.terminal_text import printable
 from kactors.errors import KactorsError
 from kactors.evidence.acceptance import Acceptance
@@ -49,7 +45,7 @@ from kactors.evidence.notice import Notice
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
 from kactors.search.failure_files import FailureFiles
-from kactors.search.limits import BUDGET_GRACE_S, TimeUp
+from kactors.search.limits import TimeUp
 from kactors.search.overruns import cut_off_text, killed_if_stuck
 from kactors.search.runner import Runner
 from kactors.system import platforms
@@ -223,16 +219,6 @@ def end_without_result(
     search.end_early(problem, activity)
 
 
-def _keep_earlier_meaning(search: Search, *, zero_budget_is_no_limit: bool) -> None:
-    """Give a time limit its earlier meaning, if the user has typed one of its earlier spellings."""
-    spellings = {spelling_of("max_time"), spelling_of("max_cpu_time")}
-    # These only kept further runs from beginning, whereas ``--max-time`` also ends running ones.
-    if spellings & {"--budget", "--time-limit", "--cpu-budget"}:
-        search.runner.grace_s = BUDGET_GRACE_S
-    if zero_budget_is_no_limit and "--budget" in spellings and not search.max_time:
-        search.runner.until = inf
-
-
 def _parse_engine(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
     """Store the Dask cluster of ``--engine``, which click parses first, for `_workers`."""
     if value is None:
@@ -254,10 +240,8 @@ def search_options(
     *,
     runs_text: str = "",
     faults_text: str = "all",
-    earlier: Mapping[SearchOption, Sequence[str]] | None = None,
     has_verdict: bool = True,
     has_engine: bool = True,
-    zero_budget_is_no_limit: bool = False,
 ) -> Callable[[CommandT], CommandT]:
     """Return a decorator that adds the shared options, and passes them as the argument ``search``.
 
@@ -265,22 +249,18 @@ def search_options(
         runs: the default of ``--runs``; None for no limit.
         runs_text: describes that default in the help.
         faults_text: describes the default of ``--fault`` in the help.
-        earlier: the earlier spellings that this command has for each option.
         has_verdict: whether to offer ``--strict`` and ``--accept``.
         has_engine: whether to show ``--engine``; otherwise the command has to refuse it.
-        zero_budget_is_no_limit: whether the earlier spelling ``--budget 0`` means no time limit.
     """
-    spellings = {option.name: names for option, names in (earlier or {}).items()}
     options: list[Callable[[Any], Any]] = [
         shared_option(
             RUNS,
             default=runs,
             default_text=runs_text or f"{runs}, or as many as --max-time allows",
-            earlier=spellings.get("runs", ()),
         ),
         shared_option(SEED, default=0),
-        max_time_option(earlier=spellings.get("max-time", ())),
-        fault_option(default_text=faults_text, earlier=spellings.get("fault", ())),
+        max_time_option(),
+        fault_option(default_text=faults_text),
         shared_option(
             JOBS,
             "-j",
@@ -312,7 +292,6 @@ def search_options(
             # click passes each option by name. Those that `Search` has are taken out of the rest.
             names = [field.name for field in attrs.fields(Search) if field.name in values]
             search = Search(**{name: values.pop(name) for name in names})
-            _keep_earlier_meaning(search, zero_budget_is_no_limit=zero_budget_is_no_limit)
             if not isinstance(search.jobs, int):
                 warn_given(["jobs"], "with --engine, whose workers have their own numbers of cores")
             with search.guarded():
@@ -375,27 +354,22 @@ all_failures_option: Final = click.option(
 )
 
 
-def _parse_seeds(context: click.Context, parameter: click.Parameter, value: str | None) -> Any:
-    """Parse ``A:B``; a single number is the earlier spelling of ``--runs``."""
-    if value is None:
-        return None
-    first, colon, end = value.partition(":")
+def _parse_seeds(
+    context: click.Context, parameter: click.Parameter, value: str | None
+) -> range | None:
+    """Parse ``A:B``."""
+    first, _, end = value.partition(":")
     if first.isdecimal() and end.isdecimal() and int(first) < int(end):
         return range(int(first), int(end))
-    if first.isdecimal() and not colon and int(first) > 0:
-        from kactors.scenario.campaigns.seed_runs import spread_seeds
-
-        # These are the seeds that ``--runs`` would choose.
-        return spread_seeds(int(first))
-    raise click.BadParameter(
-        f"{value!r} is not a range A:B with A below B, such as 0:100", context, parameter
+    raise ValueError(
+        f"{value!r} is not a range A:B with A below B, such as 0:100; for a number, use --runs"
     )
 
 
 #: The option ``--seeds``, which a command receives as a sequence of integers, or as None.
 seeds_option: Final = click.option(
     "--seeds",
-    callback=_parse_seeds,
+    type=Parsed(_parse_seeds),
     metavar="A:B",
     help="Run exactly the seeds from A up to, but not including, B, instead of --runs and --seed.",
 )

@@ -1,11 +1,11 @@
-"""The options of all searches for click, and the hidden earlier spellings of options."""
+"""The options of all searches for click, and checks of which options were given."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial, wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final, TypeVar
 
 import click
 from click.core import ParameterSource
@@ -24,17 +24,10 @@ from kactors.console.search_options import (
 )
 from kactors.evidence.acceptance import Acceptance
 
-if TYPE_CHECKING:
-    _AnyType = click.ParamType[Any]
-else:
-    _AnyType = click.ParamType  # generic since click 8.5
-
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
-_SPELLINGS: Final = "kactors.spellings"
 
-
-class Parsed(_AnyType):
+class Parsed(click.ParamType[Any]):
     """The type of values that a function parses; its ValueError becomes a usage error."""
 
     name = "text"
@@ -50,58 +43,6 @@ class Parsed(_AnyType):
             self.fail(str(problem), param, ctx)
 
 
-class RenamedOption(click.Option):
-    """An option that also accepts its earlier spellings, which no help shows.
-
-    Attributes:
-        earlier: these spellings.
-        definition: the shared option that this one is; None if a single command has it.
-    """
-
-    def __init__(
-        self,
-        declarations: Sequence[str],
-        *,
-        earlier: Sequence[str] = (),
-        definition: SearchOption | None = None,
-        **settings: Any,
-    ) -> None:
-        super().__init__(declarations, **settings)
-        self.earlier = tuple(earlier)
-        self.definition = definition
-
-    def add_to_parser(self, parser: Any, ctx: click.Context) -> None:
-        """Give each spelling a value of its own, so that a conflict can be seen."""
-        super().add_to_parser(parser, ctx)
-        action = "append" if self.multiple else "store"
-        for spelling in self.earlier:
-            parser.add_option(obj=self, opts=[spelling], dest=spelling, action=action)
-
-    def consume_value(self, ctx: click.Context, opts: Mapping[str, Any]) -> Any:
-        """Return the value of whichever spelling was given; two different ones are an error."""
-        name, present = self.name or "", self.opts[-1]
-        keys = {present: name} | {spelling: spelling for spelling in self.earlier}
-        given = {spelling: opts[key] for spelling, key in keys.items() if key in opts}
-        if not given:
-            return super().consume_value(ctx, opts)
-        (first, value), *others = given.items()
-        for other, other_value in others:
-            if self.type_cast_value(ctx, other_value) != self.type_cast_value(ctx, value):
-                raise click.UsageError(
-                    f"{first} and {other} are two names of one option, and have different "
-                    f"values: give only {present}",
-                    ctx,
-                )
-        ctx.meta.setdefault(_SPELLINGS, {})[name] = first
-        return super().consume_value(ctx, {name: value})
-
-
-def spelling_of(name: str) -> str | None:
-    """Return the spelling in which a `RenamedOption` was given; None if it was not."""
-    spelling: str | None = click.get_current_context().meta.get(_SPELLINGS, {}).get(name)
-    return spelling
-
-
 def is_given(name: str) -> bool:
     """Return whether the command line has a parameter, by its name in the function."""
     return click.get_current_context().get_parameter_source(name) is ParameterSource.COMMANDLINE
@@ -111,8 +52,7 @@ def given_options(names: Collection[str]) -> list[str]:
     """Return the options that the command line has for these parameters."""
     context = click.get_current_context()
     return [
-        spelling_of(name)
-        or (context.params.get(name) is False and "".join(parameter.secondary_opts))
+        (context.params.get(name) is False and "".join(parameter.secondary_opts))
         or parameter.opts[-1]
         for parameter in context.command.params
         if (name := parameter.name or "") in names and is_given(name)
@@ -137,7 +77,7 @@ def shared_option(
     default_text: str = "",
     **settings: Any,
 ) -> Callable[[CommandT], CommandT]:
-    """Return a shared option; a command chooses only its default and its earlier spellings.
+    """Return a shared option; a command chooses only its default.
 
     Args:
         declarations: a short name, or the name of the parameter.
@@ -151,8 +91,6 @@ def shared_option(
     return click.option(
         *declarations,
         f"--{definition.name}",
-        cls=RenamedOption,
-        definition=definition,
         metavar=definition.metavar,
         help=text,
         **settings,

@@ -13,9 +13,7 @@ from kactors.cli.common.options import DURATION, kubernetes_option
 from kactors.cli.common.output import echo, prints_text
 from kactors.cli.common.scenarios import ScenarioFile, broken_files_end, images_option
 from kactors.cli.common.searching import Search, search_options
-from kactors.cli.common.shared_options import RenamedOption, spelling_of
 from kactors.console.safe_output import write_baseline, write_text
-from kactors.console.search_options import FAULT, MAX_TIME
 from kactors.evidence.acceptance import WarningText
 from kactors.search.dask_workers import Workers
 from kactors.search.limits import family_cpu_s
@@ -64,17 +62,9 @@ _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload",
 @kubernetes_option
 @images_option
 @detail_option
-@search_options(
-    None,
-    runs_text="one for each plan",
-    earlier={MAX_TIME: ["--budget"], FAULT: ["--pattern"]},
-    has_engine=False,
-    zero_budget_is_no_limit=True,
-)
+@search_options(None, runs_text="one for each plan", has_engine=False)
 @click.option(
     "--max-cpu-time",
-    cls=RenamedOption,
-    earlier=["--cpu-budget"],
     type=DURATION,
     metavar="DURATION",
     help="Stop after this CPU time of all processes, however busy the machine is.",
@@ -136,8 +126,7 @@ def perturb(
       3  inconclusive: nothing was tested, a run is missing, or the campaign was interrupted
     """
     began_cpu_s = family_cpu_s()  # the imports take seconds
-    if max_cpu_time or spelling_of("max_cpu_time") != "--cpu-budget":  # there 0 has meant none
-        search.runner.limit(cpu_s=max_cpu_time)
+    search.runner.limit(cpu_s=max_cpu_time)
     _check_usage(context, search.jobs, subject)
     _check_programs(context, subject)
     from kactors.faults.names import choose_faults

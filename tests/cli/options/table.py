@@ -247,7 +247,7 @@ PROTOCOLS = (
         Changes("--implementation=minimal_raft:MinimalRaft"),
         Changes("--shrink --keep-going --known=vote", on=f"{_FORGETFUL} --runs=9 --no-shrink"),
         Writes("--resume --report --junit --json"),
-        Writes("--replays --pages", on=f"{_FORGETFUL} --runs=9 --no-shrink"),
+        Writes("--replays", on=f"{_FORGETFUL} --runs=9 --no-shrink"),
     ]),
     Mode("raft replay", "a schedule", "1 --members=3", [
         shows(_ACCEPT),
@@ -266,7 +266,7 @@ PROTOCOLS = (
         _ON_DASK,
         Changes("--jobs=997 --seed=1 --fault=pause --shrink --keep-going --operation=snapshot"),
         Changes("--logs"),
-        Changes("--schedule=1 --no-faults --replay=$STORE", on="sound_store.py --runs=1"),
+        Changes("--schedule=1 --no-faults", on="sound_store.py --runs=1"),
         Changes("--runs=2 --strict", on=_WAIVED),
         Changes("--max-time=0", on="sound_store.py --runs=1 --runs=2"),
         Writes(f"{_FILES} --history"),
@@ -276,13 +276,11 @@ PROTOCOLS = (
         Writes("--replays --history --report --junit --json"),
         Warned(f"--runs=2 --jobs=997 {_ENGINE} --resume=out --no-shrink --keep-going"),
         Warned("--fault=stop", beside="--no-faults"),
-        Warned("--seed=1 --fault=stop", on="late_store.py --replay=$STORE"),
-        Refused("--replay=$STORE"),
     ]),
     Mode("maelstrom", "transactions", f"{_TRANSACTIONS} --node-count=1 --no-shrink", [
         shows(_ACCEPT),
         shows({_ENGINE: "workers.invalid", "--seed=1": "append-1"}),
-        shows({**_JOBS, "--runs=2": "all 2 tests"}),
+        shows({**_JOBS, "--runs=2": "all 2 tests", "--test-count=2": "all 2 tests"}),
         Changes(
             "--workload=txn-rw-register --bin=./mute.py --node-count=2 --concurrency=3 --rate=5 "
             "--time-limit=2 --key-count=2 --max-txn-length=1 --max-writes-per-key=1"

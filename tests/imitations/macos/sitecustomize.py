@@ -1,7 +1,7 @@
 # ruff: noqa: INP001 - Python finds this module on PYTHONPATH
 """Makes Linux look like macOS on Apple silicon to kactors, in a process and all its children.
 
-    PYTHONPATH=tests/imitations/macos kactors hunt ipv6-alone --seeds 2
+    PYTHONPATH=tests/imitations/macos kactors hunt ipv6-alone --runs 2
 
 Libraries still see Linux, because trio and asyncio cannot get a kqueue here. Not imitated: kqueue,
 the numbers of errors and signals, the C library's mathematics, and the limits of fork after a use
