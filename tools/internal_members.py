@@ -19,7 +19,7 @@ INTERNAL: Final = {
     "actors:StreamWriter": """__init__ scope heard between unconfirmed welcome end fail on_credit
         on_resend on_break on_round ending announced repeat on_retry""",
     "actors:System": """__init__ cells kept_down outgoing large_answers silent run
-        silence forget note activity life_begins life_ends asking processes fetches family
+        silence forget note activity life_begins life_ends processes fetches family
         shutdown_deadline on_shutdown unfinished is_ending start_in earlier_lives pending""",
     "actors:Timer": "__init__ run",
     "actors:World": "on_end services fault_checks host_name",
@@ -37,7 +37,7 @@ INTERNAL: Final = {
     "runtime:GuestRun": "__init__ main finish",
     "runtime:Nursery": "call",
     "faults:At": "ns",
-    "faults:Fault": "key injected_into resolved rules settings rule change",
+    "faults:Fault": "key injected_into resolved rules rule change",
     "faults:FaultPlan": "injected_into of_hosts parts complement milder",
     "faults:For": "ns",
     "faults.injector:Injector": "arm replace_unarmed heal_begun next_ns unhealed_since_ns outgrown",
@@ -59,7 +59,7 @@ INTERNAL: Final = {
     "client:Client": "__init__ session revisions",
     "client:ResourceClient": "__init__ nobody_serves",
     "client:SharedInformer": "replace apply",
-    "client:SharedInformerFactory": "entries each",
+    "client:SharedInformerFactory": "entries",
     "scenario:Always": "applies",
     "scenario:Calls": "target service_key fitted_to",
     "scenario:Eventually": "is_late",
@@ -69,8 +69,7 @@ INTERNAL: Final = {
         acceptance""",
     "scenario:Pending": "pending_pods",
     "scenario:Scenario": "image_paths",
-    "scenario:Storm": "gusts",
-    "scenario:View": "__init__ clockwork",
+    "scenario:View": "__init__",
     "scenario:Watchers": "runs_at",
     "scenario:Writers": "runs_at padded",
     "operators:Found": "shares_setting is_same_bug",
