@@ -354,9 +354,7 @@ all_failures_option: Final = click.option(
 )
 
 
-def _parse_seeds(
-    context: click.Context, parameter: click.Parameter, value: str | None
-) -> range | None:
+def _parse_seeds(value: str) -> range:
     """Parse ``A:B``."""
     first, _, end = value.partition(":")
     if first.isdecimal() and end.isdecimal() and int(first) < int(end):
