@@ -12,20 +12,10 @@ from kactors.scenario.manifest_rendering import helm_major
 
 #: The name of the phase before all events.
 INSTALL: Final = "install"
-#: The key of the event ``drain-all`` in the files that programs read, such as baselines.
-DRAIN_ALL: Final = "upgrade"
+#: The event in which all nodes are drained in turn.
+DRAIN_ALL: Final = "drain-all"
 #: The value of ``--fail-on`` with which only mistakes and regressions fail.
 MISTAKE: Final = "mistake"
-
-
-def event_name(key: str) -> str:
-    """Return the name by which people know an event."""
-    return "drain-all" if key == DRAIN_ALL else key
-
-
-def event_key(name: str) -> str:
-    """Return the key of an event that is given by its name or its key."""
-    return DRAIN_ALL if name == "drain-all" else name
 
 
 def as_field(names: Iterable[object]) -> str:

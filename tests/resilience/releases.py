@@ -127,7 +127,7 @@ def no_grace_period(web, right):
     web.pod["terminationGracePeriodSeconds"] = 10 if right else 0
 
 
-@mistake("no-budget", "upgrade")
+@mistake("no-budget", "drain-all")
 def budget_for_other_pods(web, right):
     if not right:
         web.budget["selector"]["matchLabels"]["app"] = "other"

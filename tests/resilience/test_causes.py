@@ -323,7 +323,7 @@ LOST = Impact(event=UPGRADE, seconds=(Second(2, False, 10, 1),) * 60, failures={
 #: An edit, what a run has measured, and the findings.
 EVIDENCE = [
     *((unchanged, [outage(event)], ["advice unknown"]) for event in (
-        "rollout", "bad-rollout", "drain", "upgrade", "node-loss", "zone-loss", "control-plane",
+        "rollout", "bad-rollout", "drain", "drain-all", "node-loss", "zone-loss", "control-plane",
     )),
     (single, [outage("control-plane", 1)], ["advice unknown"]),
     (unchanged, [stuck("drain", WaitReason.REFUSED)], ["broken unknown"]),
@@ -337,7 +337,7 @@ EVIDENCE = [
     (disk_and_toleration_of_cordons, [outage("node-loss", 1, unending=True)], ["outage one-disk"]),
     (test_whole_release.tolerant, [outage("node-loss", struck=2, unending=True)],
      ["outage not-spread", "outage tolerates-cordon"]),
-    (half_of_a_shared_budget, [outage("upgrade")], ["outage no-budget"]),
+    (half_of_a_shared_budget, [outage("drain-all")], ["outage no-budget"]),
     (closed_budget_beside_a_job, [stuck("drain", WaitReason.NONE)],
      ["advice budget-selects-job", "broken budget-blocks"]),
     (stateful_set_replaced_by_halves, [outage("rollout", 3)], ["advice unknown"]),
@@ -385,7 +385,7 @@ def test_the_budget_for_the_pods_of_an_operator_is_not_meant_for_another_workloa
     rollout.workload |= {"apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
     rollout.spec["workloadRef"] = {"kind": "Deployment", "name": "elsewhere"}
     objects = [*rollout.objects, *Web().objects[:2]]
-    (finding,) = result_with(Check(fixes=False), objects, {"web": outage("upgrade")}).findings
+    (finding,) = result_with(Check(fixes=False), objects, {"web": outage("drain-all")}).findings
     assert finding.title.startswith("web has no PodDisruptionBudget")
 
 

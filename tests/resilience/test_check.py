@@ -257,7 +257,7 @@ def test_an_undeclared_port_that_an_argument_names_is_assumed_to_be_open():
 def test_a_workload_without_a_budget_does_not_survive_by_its_speed():
     web = Web()
     web.spec["replicas"] = 6
-    result = run(web.objects[:2], events=("upgrade",), assume=["start=0s"])
+    result = run(web.objects[:2], events=("drain-all",), assume=["start=0s"])
     assert [finding.cause for finding in result.findings] == ["no-budget"]
 
 

@@ -16,7 +16,7 @@ from kactors.resilience.check import Check
 from kactors.resilience.patches import as_yaml
 from kactors.resilience.report import page, text
 from kactors.resilience.runs.events import ALL_EVENTS
-from kactors.resilience.terms import Cause, event_name
+from kactors.resilience.terms import Cause
 from tests.guides.programs import REFERENCE, TUTORIAL
 from tests.resilience.releases import MISTAKES, Web
 from tests.resilience.small_cluster import small_cluster
@@ -51,7 +51,7 @@ def test_the_example_of_the_guide_has_its_findings_in_every_format():
         ("no-budget", True),
     ]
     failed = ET.parse("r.xml").findall(".//testcase[failure]")
-    assert [case.get("name") for case in failed] == ["drain", "upgrade", "node-loss", "zone-loss"]
+    assert [case.get("name") for case in failed] == ["drain", "drain-all", "node-loss", "zone-loss"]
     assert "kind: PodDisruptionBudget" in Path("r.md").read_text()
     assert 'href="#finding-2"' in Path("r.html").read_text()
     assert kactors("run events.yaml:drain-n1").exit_code == 1
@@ -121,7 +121,7 @@ def test_the_text_of_users_stays_text_in_pages_and_summaries():
 
 
 def test_the_help_and_the_reference_know_every_event_and_cause():
-    assert tuple(map(event_name, ALL_EVENTS)) == run_release.EVENT_NAMES
+    assert tuple(ALL_EVENTS) == run_release.EVENT_NAMES
     reference = (REFERENCE / "charts.md").read_text(encoding="utf-8")
     assert [name for name in (*ALL_EVENTS, *Cause) if f"`{name}`" not in reference] == []
 

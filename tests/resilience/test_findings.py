@@ -115,7 +115,7 @@ def test_the_table_comes_before_the_search_and_does_not_change():
 def test_a_budget_that_selects_nothing_is_named_and_its_selector_is_the_one_fix():
     web = Web()
     web.budget["selector"]["matchLabels"]["instance"] = "shop"
-    (finding,) = Check(events=("upgrade",)).run(web.objects).findings
+    (finding,) = Check(events=("drain-all",)).run(web.objects).findings
     assert "PodDisruptionBudget web selects `instance: shop`" in finding.title
     assert (finding.subject["kind"], finding.verified) == ("PodDisruptionBudget", True)
     assert [change.document["spec"] for change in finding.changes] == [

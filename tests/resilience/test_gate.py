@@ -227,15 +227,27 @@ def test_sarif_has_what_github_requires(judge, tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-def test_people_see_drain_all_and_programs_its_key(choices):
+def test_people_and_programs_see_the_same_names_of_events(choices):
     assert " drain-all " in list(text.table_lines(choices))[3]
-    assert "upgrade" in choices.as_json()["events"]
+    assert "drain-all" in choices.as_json()["events"]
+    assert 'name="drain-all"' in text.junit(choices)
 
 
-@pytest.mark.parametrize("scope", ["drain-all", "upgrade", "web:drain-all", "web:upgrade"])
-def test_a_limit_names_the_drain_of_all_nodes_in_either_way(scope):
+@pytest.mark.parametrize("scope", ["drain-all", "web:drain-all"])
+def test_a_limit_names_the_drain_of_all_nodes(scope):
     limits = Limits.parse([f"{scope}=5s"], (), release_of(Web().objects))
-    assert limits.outage_s("web", "upgrade") == 5
+    assert limits.outage_s("web", "drain-all") == 5
+
+
+@pytest.mark.parametrize("stored", ["drain-all", "upgrade"])
+def test_a_baseline_of_any_release_shows_a_new_outage_in_the_drain_of_all_nodes(stored):
+    cell = {"outage_s": 0, "unending": False, "lost_share": 0, "stuck": None}
+    document = {"findings": [], "workloads": [{"name": "web", "events": {stored: cell}}]}
+    baseline = Baseline.parse(json.dumps(document), "baseline.json")
+
+    impact = Impact(event="drain-all", seconds=(Second(0, down=True), Second(2, down=False)))
+
+    assert baseline.regression("web", impact) == "the outage lasts 1 s, and was 0 s"
 
 
 @pytest.mark.parametrize(
@@ -283,14 +295,6 @@ def test_a_value_that_also_scales_a_database_is_no_fix(tmp_path):
     result = Check(events=("drain",), chart=chart).run(chart.source.objects)
     assert [(f.workload, f.values) for f in result.fix_search.fixed] == [("web", {})]
     assert "--release NAME" in result.assumptions[-1]
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", ["drain-all", "upgrade"])
-@pytest.mark.reports("events-not-selected")
-def test_a_warning_is_accepted_with_either_name_of_the_drain_of_all_nodes(judge, name):
-    result = judge(strict=True, acceptance=accepting(texts=[f"not selected: rollout, {name}"]))
-    assert result.judgement.verdict == "held"
 
 
 @pytest.mark.slow

@@ -51,7 +51,7 @@ def twins():
 
 
 # The losses of a node and of the control plane would add only time.
-EVENTS = ("rollout", "bad-rollout", "upgrade", "zone-loss")
+EVENTS = ("rollout", "bad-rollout", "drain-all", "zone-loss")
 #: A Deployment, a StatefulSet and a DaemonSet.
 EACH_KIND = ("no_grace_period", "quorum_of_two", "daemon_set_replaced_at_once")
 #: The twins whose mistakes show when nodes go. Those of the others show when pods are replaced.
@@ -67,7 +67,7 @@ GROUPS = {
 
 @pytest.mark.parametrize("group", usually(["each kind"], nightly=GROUPS))
 def test_the_corrected_twins_survive_the_events_together(group):
-    events, objects, assume = usually(("rollout", "upgrade"), nightly=EVENTS), [], []
+    events, objects, assume = usually(("rollout", "drain-all"), nightly=EVENTS), [], []
     for name in GROUPS[group]:
         label = name.replace("_", "-")
         objects += MISTAKES[name].objects(right=True, name=label)

@@ -66,13 +66,13 @@ def worker():
 
 #: Releases whose findings were once a matter of luck, with the events that show them.
 MARGINAL = {
-    "apart_without_budget": (apart_without_budget(), ("upgrade",), {"no-budget"}),
+    "apart_without_budget": (apart_without_budget(), ("drain-all",), {"no-budget"}),
     "no_hook": (web_with(1, sleep_s=0).objects, ("rollout",), {"stops-too-early"}),
     "hook_as_long_as_start": (web_with(1, sleep_s=12).objects, ("drain",), {"too-few-replicas"}),
     "hook_as_long_as_rollout": (all_at_once(11), ("rollout",), {"update-strategy"}),
-    "worker": (worker(), ("upgrade",), {"no-budget"}),
+    "worker": (worker(), ("drain-all",), {"no-budget"}),
     "crowded": (web_with(6, spread=False).objects, ("node-loss",), {"not-spread"}),
-    "sound": (Web().objects, ("rollout", "upgrade"), set()),
+    "sound": (Web().objects, ("rollout", "drain-all"), set()),
 }
 
 
@@ -130,7 +130,7 @@ def test_each_mistake_is_the_same_in_disguise(name):
 @small_cluster()
 def test_a_drain_that_one_workload_blocks_shows_what_it_does_to_another(blocking):
     objects = [*MISTAKES[blocking].objects(name="api"), *web_with(3, budget=False).objects]
-    result = Check(events=("upgrade",), fixes=False).run(objects)
+    result = Check(events=("drain-all",), fixes=False).run(objects)
     assert [f.key[:2] for f in result.findings] == [("api", "budget-blocks"), ("web", "no-budget")]
 
 
@@ -139,7 +139,7 @@ def test_new_pods_start_when_a_shared_budget_waits_for_them():
     first, second = Web("api"), web_with(2, budget=False)
     rule = {"key": "app", "operator": "Exists"}
     first.budget |= {"maxUnavailable": 1, "selector": {"matchExpressions": [rule]}}
-    result = Check(events=("upgrade",), fixes=False).run([*first.objects, *second.objects])
+    result = Check(events=("drain-all",), fixes=False).run([*first.objects, *second.objects])
     assert result.findings == ()
 
 
@@ -154,16 +154,16 @@ def with_loose_budget(name):
 @pytest.mark.parametrize("name", usually(["api"], nightly=["api", "zebra"]))
 @small_cluster()
 def test_each_workload_may_be_the_first_to_use_up_a_shared_budget(name):
-    result = Check(events=("drain", "upgrade"), fixes=False).run(with_loose_budget(name))
+    result = Check(events=("drain", "drain-all"), fixes=False).run(with_loose_budget(name))
     shown = {f.cause: {*f.events} for f in result.findings if f.workload == "web"}
-    assert shown == {"no-budget": {"drain", "upgrade"}}
+    assert shown == {"no-budget": {"drain", "drain-all"}}
 
 
 @pytest.mark.parametrize("has_neighbour", [False, True])
 def test_the_drains_of_all_nodes_take_a_workload_down_once(has_neighbour):
     objects = [*web_with(1, budget=False, sleep_s=0).objects, *Web("api").objects * has_neighbour]
-    row = Check(events=("drain", "upgrade"), fixes=False).run(objects).trial.row("web")
-    assert row["upgrade"].outage_s == pytest.approx(row["drain"].outage_s, abs=2)
+    row = Check(events=("drain", "drain-all"), fixes=False).run(objects).trial.row("web")
+    assert row["drain-all"].outage_s == pytest.approx(row["drain"].outage_s, abs=2)
 
 
 def nine_apart():
@@ -290,7 +290,7 @@ def replaced_at_once():
     ("stuck", "new", "event"),
     [
         ("budget_needs_all_pods", web_with(1).objects, "drain"),
-        ("budget_needs_all_pods", web_with(2, budget=False).objects, "upgrade"),
+        ("budget_needs_all_pods", web_with(2, budget=False).objects, "drain-all"),
         ("one_pod_in_each_zone", replaced_at_once(), "rollout"),
     ],
     ids=["one replica", "no budget", "all pods at once"],

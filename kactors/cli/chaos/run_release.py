@@ -50,15 +50,6 @@ EVENT_NAMES: Final = (
 )
 
 
-class _EventName(click.Choice):  # type: ignore[type-arg]  # it is not generic in click 8.1
-    """The name of an event, which becomes the key that files have for it."""
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        from kactors.resilience.terms import event_key, event_name
-
-        return event_key(super().convert(event_name(value), param, ctx))
-
-
 class _PathOrRevision(click.Path):
     """An existing path, or else the text of a Git revision, which is looked up later."""
 
@@ -145,7 +136,7 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
     "events": click.option(
         "--event",
         "events",
-        type=_EventName(EVENT_NAMES),
+        type=click.Choice(EVENT_NAMES),
         multiple=True,
         help="Run only this event. Can be repeated.  [default: all]",
     ),

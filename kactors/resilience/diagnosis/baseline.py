@@ -98,7 +98,7 @@ class Baseline:
                 for key, e in entries.items()
             }
             cells = {
-                (workload["name"], event): _parse_cell(cell)
+                (workload["name"], _parse_event(event)): _parse_cell(cell)
                 for workload in document["workloads"]
                 for event, cell in workload["events"].items()
             }
@@ -108,7 +108,7 @@ class Baseline:
                 for service, port in (text.split(":") for text in workload.get("services", ()))
             }
             mistakes = {
-                key: frozenset(entry.get("events", ()))
+                key: frozenset(map(_parse_event, entry.get("events", ())))
                 for key, entry in entries.items()
                 if entry.get("category", MISTAKE) == MISTAKE and not entry.get("hidden")
             }
@@ -204,6 +204,11 @@ def _loses_more(impact: Impact, earlier: float) -> bool:
         return False
     mean, per_minute = (share + earlier) / 2, 60 * impact.calls / len(impact.seconds)
     return share - earlier > _STANDARD_ERRORS * sqrt(max(0, 2 * mean * (1 - mean)) / per_minute)
+
+
+def _parse_event(name: str) -> str:
+    # Releases up to 0.4.0 wrote this name for the drain of all nodes.
+    return DRAIN_ALL if name == "upgrade" else name
 
 
 def _parse_cell(cell: Any) -> tuple[float, float, bool]:

@@ -9,10 +9,6 @@ import attrs
 from kactors.console.durations import parse_seconds
 from kactors.resilience.inputs.release import Release
 from kactors.resilience.runs.events import ALL_EVENTS
-from kactors.resilience.terms import (
-    event_key,
-    event_name,
-)
 from kactors.scenario.errors import InvalidScenario
 
 Scope = tuple[str, str]
@@ -68,13 +64,12 @@ def _parse(
     for setting in settings:
         subject, _, text = (part.strip() for part in setting.rpartition("="))
         name, colon, event = subject.partition(":")
-        if not colon and event_key(subject) in ALL_EVENTS:
+        if not colon and subject in ALL_EVENTS:
             name, event = "", subject
-        event = event_key(event)
         value = inf if text == "any" else parse_value(text)
         if value is None:
             raise InvalidScenario(f"{option} {setting}: give {wanted}, or 'any'")
-        events = f"the events are {', '.join(map(event_name, ALL_EVENTS))}"
+        events = f"the events are {', '.join(ALL_EVENTS)}"
         if colon and event not in ALL_EVENTS:
             raise InvalidScenario(f"{option} {setting}: there is no event {event!r}; {events}")
         try:

@@ -10,7 +10,7 @@ from kactors.resilience.diagnosis.services import untested_services
 from kactors.resilience.inputs.release import template_of
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.trial import Trial
-from kactors.resilience.terms import Severity, event_name
+from kactors.resilience.terms import Severity
 from kactors.scenario.script.helm import HelmFailed
 
 
@@ -32,7 +32,7 @@ def untested_parts(
     yield from untested_services(release)
     yield from installation.warnings()
     yield from _untested_workloads(trial, findings, events)
-    if left_out := [event_name(event) for event in trial.columns if event not in events]:
+    if left_out := [event for event in trial.columns if event not in events]:
         text = f"these events were not selected: {', '.join(left_out)}; add them with --event"
         yield Notice("events-not-selected", text)
     zones = {node.zone for node in installation.cluster.nodes}

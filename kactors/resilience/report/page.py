@@ -30,7 +30,7 @@ _LANE: Final = 22
 _ROWS_OPEN: Final = 10
 _TICKS_S: Final = (1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800)
 _HEADS: Final = {
-    "rollout": "Rollout", "bad-rollout": "Bad rollout", "drain": "Drain", "upgrade": "Drain all",
+    "rollout": "Rollout", "bad-rollout": "Bad rollout", "drain": "Drain", "drain-all": "Drain all",
     "node-loss": "Node lost", "zone-loss": "Zone lost", "control-plane": "Control plane lost",
     "helm-upgrade": "Helm upgrade", "helm-rollback": "Helm rollback",
 }  # fmt: skip

@@ -28,7 +28,7 @@ from kactors.resilience.inputs.rollouts import kind_of
 from kactors.resilience.patches import as_yaml, kustomization
 from kactors.resilience.report.masking import without_copies
 from kactors.resilience.runs.trial import Trial
-from kactors.resilience.terms import INSTALL, MISTAKE, Cause, Severity, event_name
+from kactors.resilience.terms import INSTALL, MISTAKE, Cause, Severity
 from kactors.scenario.manifest_files import Origin, Origins, origin_in
 from kactors.scenario.why.explanation import Explanation
 
@@ -211,7 +211,7 @@ class Result:
     def regression(self, label: str, event: str) -> Notice:
         """Return the finding that a cell is worse than in the baseline."""
         text = f"worse than the baseline: {(self.regressions or {})[label, event]}"
-        return Notice("worse-than-baseline", text, workload=label, event=event_name(event))
+        return Notice("worse-than-baseline", text, workload=label, event=event)
 
     def fails(self, finding: Finding) -> bool:
         """Return whether a finding violates. A hidden one is about another release."""

@@ -11,7 +11,7 @@ from kactors.resilience.report import wording
 from kactors.resilience.report.places import from_top, place_of
 from kactors.resilience.report.result import Result
 from kactors.resilience.runs.events import ALL_EVENTS
-from kactors.resilience.terms import INSTALL, event_name
+from kactors.resilience.terms import INSTALL
 from kactors.scenario.manifest_files import Origin
 from kactors.search.junit import Case, junit_xml
 
@@ -109,7 +109,7 @@ def _details(result: Result, group: Sequence[Finding]) -> Iterator[str]:
 
 
 def _table(result: Result, *, mark: str) -> list[list[str]]:
-    rows = [["workload", *map(event_name, result.trial.columns)]]
+    rows = [["workload", *result.trial.columns]]
     for workload in result.workloads:
         row, cells = result.trial.row(workload.label), [workload.label]
         for event in result.trial.columns:

@@ -13,7 +13,7 @@ from kactors.resilience.report.result import PLACEHOLDERS, Result
 from kactors.resilience.runs.events import ALL_EVENTS, LOSSES
 from kactors.resilience.runs.impact import Impact
 from kactors.resilience.runs.trial import Trial
-from kactors.resilience.terms import INSTALL, MISTAKE, Cause, event_name
+from kactors.resilience.terms import INSTALL, MISTAKE, Cause
 from kactors.scenario.manifest_files import texts_in
 
 LEGEND: Final = (
@@ -158,13 +158,13 @@ def effects(group: Sequence[Finding]) -> Iterator[str]:
 
 def _effect(finding: Finding) -> str:
     if finding.diagnosis is not None and finding.diagnosis.effect:
-        return f"{finding.diagnosis.effect} ({', '.join(map(event_name, finding.events))})."
+        return f"{finding.diagnosis.effect} ({', '.join(finding.events)})."
     if INSTALL in finding.events:
         reason = finding.impacts[0].stuck
         return f"it does not come up: {reason}." if reason else "no call to it can be served."
     by_effect: dict[str, list[str]] = {}
     for impact in finding.impacts:
-        by_effect.setdefault(_effect_of(finding.cause, impact), []).append(event_name(impact.event))
+        by_effect.setdefault(_effect_of(finding.cause, impact), []).append(impact.event)
     parts = (f"{what} ({', '.join(events)})" for what, events in by_effect.items())
     others = f" That also takes down {listed(finding.dependents)}." if finding.dependents else ""
     return f"{'; '.join(parts)}.{others}"

@@ -20,7 +20,7 @@ _BEGINNINGS: Final = {
     "helm-upgrade": "the upgrade from the old release begins",
     "helm-rollback": "the rollback to the old release begins",
     "drain": "the drain of node {place} begins",
-    "upgrade": "the nodes are drained one after another, and new pods are slow to start",
+    "drain-all": "the nodes are drained one after another, and new pods are slow to start",
     "node-loss": "node {place} loses power",
     "zone-loss": "the nodes of zone {place} lose power",
     "control-plane": "the control plane loses power",

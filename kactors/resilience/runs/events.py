@@ -26,7 +26,7 @@ EVENTS: Final = {
     "rollout": "a rollout",
     "bad-rollout": "a rollout that never becomes ready",
     "drain": "a drain",
-    "upgrade": "a drain of all nodes in turn",
+    "drain-all": "a drain of all nodes in turn",
     "node-loss": "the loss of a node",
     "zone-loss": "the loss of a zone",
     "control-plane": "the loss of the control plane",
@@ -38,7 +38,7 @@ CHANGES: Final = {
 }
 ALL_EVENTS: Final = EVENTS | CHANGES
 ROLLOUTS: Final = ("rollout", "bad-rollout", *CHANGES)
-DRAINS: Final = ("drain", "upgrade")
+DRAINS: Final = ("drain", "drain-all")
 LOSSES: Final = ("node-loss", "zone-loss")
 
 #: Clients call for this long before an event begins.
@@ -214,7 +214,7 @@ class _Planner:
             yield self.event("drain", node, steps=[drain], only=only)
         every = self.installation.cluster.topology.node_names
         in_turn = DrainInTurn(every, at_s=BEGIN_S, patience_s=_LONGEST_S)
-        yield self.event("upgrade", steps=[in_turn], only=only)
+        yield self.event("drain-all", steps=[in_turn], only=only)
 
     def drains_without_rivals(self) -> Iterator[Event]:
         """Yield the drains in which a workload is the first to use a budget that it shares."""
