@@ -48,6 +48,7 @@ TESTED: Final = (
     "runtime",
     "search",
     "storage",
+    "system",
     "testing",
     "transport",
     "wire",

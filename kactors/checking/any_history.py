@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from difflib import get_close_matches
 from itertools import chain, count, filterfalse, pairwise
-from typing import Any, Final
+from typing import IO, Any, Final
 
 import attrs
 import orjson
@@ -20,7 +20,7 @@ from kactors.checking.events import (
     json_events,
     log_events,
 )
-from kactors.checking.history import in_utf8, parse_history
+from kactors.checking.history import history_lines, parse_history
 from kactors.checking.model import action_of
 from kactors.checking.object_models import OBJECT_MODELS, Call
 from kactors.checking.operation import Operation
@@ -57,12 +57,11 @@ class AnyHistory:
 
 
 def read_any_history(
-    lines: Iterable[bytes], model: str = "", initial: int | str | None = None
+    file: IO[bytes], model: str = "", initial: int | str | None = None
 ) -> AnyHistory:
     """Parse a history in any supported format.
 
     Args:
-        lines: the lines of the file.
         model: the name of the model; by default it is detected. With a user-defined model, calls
             are not converted.
         initial: the initial value of registers, texts or a counter; None if there is none.
@@ -70,26 +69,23 @@ def read_any_history(
     Raises:
         MalformedHistory: the format is unknown, or a line is malformed.
     """
-    history = _read(lines, model)
+    history = _read(history_lines(file), model)
     return history if initial is None else _with_initial_value(history, initial)
 
 
-def _read(lines: Iterable[bytes], model: str) -> AnyHistory:
-    remaining = in_utf8(lines)
-    head: list[bytes] = []
-    first = b""
-    for line in remaining:
+def _read(lines: Iterator[str], model: str) -> AnyHistory:
+    head: list[str] = []
+    first = ""
+    for line in lines:
         head.append(line)
-        first = line.strip(b" \t\r\n\xef\xbb\xbf")
-        if first and not first.startswith(b";"):
+        first = line.strip()
+        if first and not first.startswith(";"):
             break
-    whole: Iterable[bytes] = chain(head, remaining)
-    if first.startswith(b"["):
-        whole = _lines_of_list(b"".join(whole))
-        lines_with_more = (line for line in map(bytes.strip, whole) if not line.startswith(b";"))
-        first = next(filter(None, lines_with_more), b"")
-    if b"\0" in first[:4]:
-        raise MalformedHistory(1, "this is UTF-16 or UTF-32", "save the history as UTF-8")
+    whole: Iterable[str] = chain(head, lines)
+    if first.startswith("["):
+        whole = _lines_of_list(list(whole))
+        lines_with_more = (line for line in map(str.strip, whole) if not line.startswith(";"))
+        first = next(filter(None, lines_with_more), "")
     format_name = _format_of(first)
     if format_name == "operations":
         warnings: set[Notice] = set()
@@ -129,47 +125,39 @@ def _with_warning(history: AnyHistory, topic: str, text: str) -> AnyHistory:
     return attrs.evolve(history, warnings=(*history.warnings, warning))
 
 
-def _lines_of_list(data: bytes) -> list[bytes]:
-    """Split a JSON list with one item per line into its items; return other text unchanged."""
+def _lines_of_list(lines: list[str]) -> list[str]:
+    """Return a JSON list as one line for each item; return other text unchanged."""
     try:
-        items = orjson.loads(data.removeprefix(b"\xef\xbb\xbf"))
+        items = orjson.loads("".join(lines))
     except orjson.JSONDecodeError:
-        return data.splitlines(keepends=True)
-    return [orjson.dumps(item) for item in items] if isinstance(items, list) else [data]
+        return lines
+    return [orjson.dumps(item).decode() for item in items]
 
 
-def _numbered_lines(lines: Iterable[bytes]) -> Iterator[tuple[int, str]]:
-    """Yield each line with its number; a JSON list over several lines is joined."""
+def _numbered_lines(lines: Iterable[str]) -> Iterator[tuple[int, str]]:
+    """Yield each line that is not blank, with its number."""
     for number, line in enumerate(lines, 1):
-        try:
-            text = line.decode("utf-8-sig").rstrip("\r\n")
-        except UnicodeDecodeError as problem:
-            raise MalformedHistory(
-                number, "bytes that are not UTF-8", "write the history as UTF-8"
-            ) from problem
-        for part in text.split("\r"):
-            if part.strip():
-                yield number, part
+        if line.strip():
+            yield number, line.removesuffix("\n")
 
 
-def _format_of(first: bytes) -> str:
+def _format_of(text: str) -> str:
     """Detect the format from the first line.
 
     Raises:
         MalformedHistory: the format is unknown; the message contains the most similar one.
     """
-    text = first.decode("utf-8", "replace")
     try:
-        value: Any = orjson.loads(first.rstrip(b","))
+        value: Any = orjson.loads(text.rstrip(","))
     except orjson.JSONDecodeError:
         value = None
     if isinstance(value, dict):
         return _format_of_object(value)
-    if ":type" in text or re.match(r"\ufeff?(?:[\[(]\s*(?:[{#;]|$)|\{\s*:|#j)", text):
+    if ":type" in text or re.match(r"(?:[\[(]\s*(?:[{#;]|$)|\{\s*:|#j)", text):
         return "edn"
     if re.search(r":invoke|\s:(?:ok|info)", text) or text.startswith((";", "INFO", "WARN", "20")):
         return "log"
-    if not first or text.startswith("{"):
+    if not text or text.startswith("{"):
         return "operations"  # whose reader says best what is wrong
     nearest, shared = _most_similar_format(re.findall(r"\w+", text))
     known = f"{', '.join(_FIELDS)}, Jepsen's history.edn or its log"

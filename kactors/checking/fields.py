@@ -23,16 +23,14 @@ class FieldFault(Exception):
         self.remedy = remedy
 
 
-def decode(line: bytes) -> dict[str, Json]:
+def decode(line: str) -> dict[str, Json]:
     """Parse a line as a JSON object.
 
     Raises:
         FieldFault: the line is not a JSON object.
     """
     try:
-        decoded = json.loads(line.decode("utf-8-sig"))
-    except UnicodeDecodeError:
-        raise FieldFault("bytes that are not UTF-8", "write the history as UTF-8") from None
+        decoded = json.loads(line)
     except json.JSONDecodeError as error:
         location = f"at column {error.colno}" if error.lineno == 1 else "past its end"
         raise FieldFault(

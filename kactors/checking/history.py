@@ -25,6 +25,7 @@ from kactors.checking.errors import MalformedHistory
 from kactors.checking.fields import FieldFault, Json
 from kactors.checking.operation import Operation
 from kactors.evidence.notice import Notice
+from kactors.system.decoding import NotText, text_lines
 
 
 def read_history(path: Path) -> list[Operation]:
@@ -34,19 +35,17 @@ def read_history(path: Path) -> list[Operation]:
         MalformedHistory: a line is malformed.
         OSError: the file cannot be read.
     """
-    with path.open("rb") as lines:
-        return list(parse_history(lines))
+    with path.open("rb") as file:
+        return list(parse_history(history_lines(file)))
 
 
-def parse_history(
-    lines: Iterable[bytes], warnings: set[Notice] | None = None
-) -> Iterator[Operation]:
+def parse_history(lines: Iterable[str], warnings: set[Notice] | None = None) -> Iterator[Operation]:
     """Yield the operation in each line that is not blank; add doubts to ``warnings``.
 
     Raises:
         MalformedHistory: a line is malformed.
     """
-    for number, line in enumerate(in_utf8(lines), start=1):
+    for number, line in enumerate(lines, start=1):
         if line.strip():
             try:
                 yield _parse_operation(fields.decode(line), warnings)
@@ -54,18 +53,17 @@ def parse_history(
                 raise MalformedHistory(number, problem.problem, problem.remedy) from None
 
 
-def in_utf8(lines: Iterable[bytes]) -> Iterator[bytes]:
-    """Return the lines of a history in UTF-8, also if it is in UTF-16.
+def history_lines(file: IO[bytes]) -> Iterator[str]:
+    """Yield the lines of a history.
 
     Raises:
-        MalformedHistory: the file is not in the encoding that its byte-order mark names.
+        MalformedHistory: the file is not text.
     """
-    from kactors.wire.documents import MalformedDocument, utf8_lines  # --help need not load YAML
-
     try:
-        return utf8_lines(lines)
-    except MalformedDocument as problem:
-        raise MalformedHistory(problem.line, "invalid bytes", "save the history as UTF-8") from None
+        for line in text_lines(file):
+            yield line.removeprefix("\ufeff")  # the byte-order mark of a file that was appended
+    except NotText as error:
+        raise MalformedHistory(error.line, error.problem, error.remedy) from None
 
 
 def write_history(operations: Iterable[Operation], file: IO[str]) -> None:

@@ -6,17 +6,13 @@ links, which every image has and which are relative to the image's root.
 Source: https://github.com/opencontainers/image-spec/blob/main/layer.md.
 """
 
-import bz2
-import gzip
 import hashlib
-import lzma
 import os
 import posixpath
 import shutil
 import stat
 import struct
 import tarfile
-import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -24,6 +20,7 @@ from typing import IO, Final, cast
 
 from kactors.images.errors import ImageError
 from kactors.images.paths import inside
+from kactors.system.decompression import MAGIC_BYTES, DamagedData, decompressed
 
 _DELETED: Final = ".wh."
 _OPAQUE: Final = ".wh..wh..opq"
@@ -47,26 +44,12 @@ def uncompressed(file: IO[bytes]) -> Iterator[IO[bytes]]:
     Raises:
         ImageError: the compressed data is damaged.
     """
-    magic = file.read(6)
+    head = file.read(MAGIC_BYTES)
     file.seek(0)
-    damage: tuple[type[Exception], ...] = (EOFError, zlib.error, lzma.LZMAError, gzip.BadGzipFile)
-    reader: object = file
-    if magic.startswith(b"\x1f\x8b"):
-        reader = gzip.GzipFile(fileobj=file)
-    elif magic.startswith(b"BZh"):
-        reader = bz2.BZ2File(file)
-    elif magic == b"\xfd7zXZ\0":
-        reader = lzma.LZMAFile(file)  # noqa: SIM115 - the caller closes the file
-    elif magic.startswith(b"\x28\xb5\x2f\xfd"):
-        import zstandard
-
-        damage += (zstandard.ZstdError,)
-        reader = zstandard.ZstdDecompressor().stream_reader(
-            file, read_across_frames=True, closefd=False
-        )
     try:
-        yield cast("IO[bytes]", reader)
-    except damage as problem:
+        with decompressed(file, head) as content:
+            yield content
+    except DamagedData as problem:
         raise ImageError(f"compressed data is damaged ({problem})") from problem
 
 

@@ -17,9 +17,8 @@ Failures?", ATC 2020). A write may also be *lost* (the disk reports success anyw
 """
 
 from collections.abc import Iterator, Sequence
+from compression.zstd import compress, decompress
 from typing import Final
-
-from zstandard import compress, decompress
 
 from kactors.interpreter import classes
 from kactors.runtime.disk import SECTOR_BYTES
@@ -178,9 +177,7 @@ class Content:
         """Compress all whole blocks; nothing may be pending."""
         packed = len(self._cache) // BLOCK_BYTES * BLOCK_BYTES
         for begin in range(0, packed, BLOCK_BYTES):
-            block = compress(self._cache[begin : begin + BLOCK_BYTES], 1)
-            # A copy, because the library's result keeps as much memory as the input has.
-            self._blocks.append(bytes(memoryview(block)))
+            self._blocks.append(compress(self._cache[begin : begin + BLOCK_BYTES], level=1))
         del self._cache[:packed]
         self._base += packed
         self._unpacked_bytes = 0

@@ -1,1 +1,1 @@
-"""The operating system of the real machine: the differences between platforms, and signals."""
+"""The real machine: the differences between platforms, signals, and the bytes of users' files."""

@@ -15,15 +15,14 @@ Example:
     [{'at': '12:30'}, {'mode': 420}]
 """
 
-import codecs
 import json
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from itertools import chain
 from math import isfinite
 from typing import Any, Final
 
+from kactors.system.decoding import NotText, decode_text
 from kactors.wire.plain_scalars import (
     DEPTH_MAX,
     VALUES_MAX,
@@ -32,7 +31,7 @@ from kactors.wire.plain_scalars import (
     Path,
     resolve_plain,
 )
-from kactors.wire.yaml_values import TOO_DEEP, TOO_MANY_ALIASES, column_of, joined, yaml_documents
+from kactors.wire.yaml_values import TOO_DEEP, TOO_MANY_ALIASES, joined, yaml_documents
 
 __all__ = [
     "DEPTH_MAX",
@@ -43,7 +42,6 @@ __all__ = [
     "decoded",
     "read_documents",
     "resolve_plain",
-    "utf8_lines",
 ]
 
 #: The size limit of a file; it is applied to the number of characters after decoding.
@@ -66,13 +64,6 @@ _DIRECTIVE: Final = re.compile(r"\s*%")
 _JSON_BEGINS: Final = re.compile(r'[ \t]*\{\s*(?:"|\}|\Z)')
 #: Half of a UTF-16 surrogate pair, which an escape in JSON can produce.
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
-#: Encodings by their byte-order marks. UTF-32 is first, as its mark begins like that of UTF-16.
-_ENCODING_BY_BOM: Final = {
-    codecs.BOM_UTF32_LE: "UTF-32",
-    codecs.BOM_UTF32_BE: "UTF-32",
-    codecs.BOM_UTF16_LE: "UTF-16",
-    codecs.BOM_UTF16_BE: "UTF-16",
-}
 
 
 def read_documents(
@@ -119,54 +110,15 @@ def read_documents(
 
 
 def decoded(data: bytes, *, lenient: bool = False) -> str:
-    """Return the text of a file, without its byte-order mark.
-
-    The encoding is UTF-8 unless the mark names another: Windows PowerShell writes UTF-16.
-
-    Args:
-        lenient: whether to replace invalid bytes instead of raising an error. This is for callers
-            that only want to find out what kind of file it is.
+    """Return the text of a file, as `decode_text` does, with the error of a document.
 
     Raises:
-        MalformedDocument: the bytes are not text in that encoding.
+        MalformedDocument: the bytes are not text.
     """
-    encoding = _encoding_of(data)
-    if lenient:
-        return data.decode(encoding, "replace").replace("\0", "").removeprefix(_BOM)
-    # In UTF-16 and UTF-32, an ASCII character has zero bytes, which would be valid UTF-8.
-    if encoding == "UTF-8" and b"\0" in data[:4]:
-        raise MalformedDocument(
-            "this text is UTF-16 or UTF-32 without a byte-order mark, or binary: save it as UTF-8"
-        )
     try:
-        return data.decode(encoding).removeprefix(_BOM)
-    except UnicodeDecodeError as problem:
-        before = data[: problem.start].decode(encoding, "replace")
-        raise MalformedDocument(
-            f"this text is not {encoding}: save it as UTF-8",
-            before.count("\n") + 1,
-            column_of(before, len(before)),
-        ) from None
-
-
-def utf8_lines(lines: Iterable[bytes]) -> Iterator[bytes]:
-    """Return the lines of a binary file in UTF-8. Only other encodings are read all at once.
-
-    Raises:
-        MalformedDocument: the bytes are not text in the encoding that their mark names.
-    """
-    rest = iter(lines)
-    first = next(rest, b"")
-    if _encoding_of(first) == "UTF-8":
-        return chain([first] if first else [], rest)
-    return iter(decoded(first + b"".join(rest)).encode().splitlines(keepends=True))
-
-
-def _encoding_of(data: bytes) -> str:
-    for mark, encoding in _ENCODING_BY_BOM.items():
-        if data.startswith(mark):
-            return encoding
-    return "UTF-8"
+        return decode_text(data, lenient=lenient)
+    except NotText as problem:
+        raise MalformedDocument(str(problem), problem.line) from None
 
 
 def _end_of_match(pattern: re.Pattern[str], text: str, offset: int) -> int:

@@ -1,5 +1,6 @@
 """Histories of other tools: their formats, the models that fit them, and their verdicts."""
 
+import io
 import json
 from collections.abc import Sequence
 from typing import Any
@@ -58,7 +59,11 @@ def as_log(events: Events) -> str:
 
 def read(text: str) -> AnyHistory:
     """Read a history."""
-    return read_any_history(line.encode() + b"\n" for line in text.split("\n"))
+    return read_any_history(io.BytesIO(text.encode()))
+
+
+def read_lines(lines, *arguments, **options) -> AnyHistory:
+    return read_any_history(io.BytesIO(b"\n".join(lines)), *arguments, **options)
 
 
 def verdict(history: AnyHistory) -> str:
@@ -180,7 +185,6 @@ def test_appended_texts_are_checked_by_key() -> None:
         ),
         ('{"ClientId": 0, "Input": {"Op": 0}, "Call": 1}', "incomplete or damaged"),
         ('{"ClientId": 0, "Input": {"Op": 0}, "Call": 1, "Return": 0}', "Return is before Call"),
-        ("\ufeff", "no history|not JSON|no events"),
     ],
 )
 def test_what_is_wrong_is_named_with_the_remedy(text: str, problem: str) -> None:
@@ -202,11 +206,11 @@ def test_registers_may_have_a_value_in_the_beginning() -> None:
     """Reads that answer null and comparisons that failed say nothing then."""
     events = ordered((0, "read", None, 0), (0, "read", None, None), (0, "read", None, 0))
     events += [(1, "invoke", "cas", [0, 2]), (1, "fail", "cas", [0, 2])]
-    lines = [line.encode() + b"\n" for line in ("; as Knossos", *as_edn(events).split("\n"))]
+    lines = [line.encode() for line in ("; as Knossos", *as_edn(events).split("\n"))]
 
-    assert verdict(read_any_history(lines)) == "not linearizable"
-    assert verdict(read_any_history(lines, initial=0)) == "linearizable"
-    assert verdict(read_any_history(lines, initial=1)) == "not linearizable"
+    assert verdict(read_lines(lines)) == "not linearizable"
+    assert verdict(read_lines(lines, initial=0)) == "linearizable"
+    assert verdict(read_lines(lines, initial=1)) == "not linearizable"
 
 
 def test_transactions_on_registers_have_one_order() -> None:
@@ -217,10 +221,10 @@ def test_transactions_on_registers_have_one_order() -> None:
         (0, "ok", "txn", [["read", "x", 0], ["write", "y", 1]]),
         (1, "ok", "txn", [["read", "y", 0], ["write", "x", 1]]),
     )
-    lines = [line.encode() + b"\n" for line in as_json(skew).split("\n")]
+    lines = as_json(skew).encode().splitlines()
 
-    assert verdict(read_any_history(lines[:1] + lines[2:3], "register", 0)) == "linearizable"
-    assert verdict(read_any_history(lines, "register", 0)) == "not linearizable"
+    assert verdict(read_lines(lines[:1] + lines[2:3], "register", 0)) == "linearizable"
+    assert verdict(read_lines(lines, "register", 0)) == "not linearizable"
 
 
 STALE = ordered((0, "write", 1, 1), (1, "read", None, 2))
@@ -318,7 +322,7 @@ def test_each_key_is_an_object_of_its_own(calls, other, expected):
 def test_each_counter_has_the_initial_value():
     text = with_fields(ordered((0, "add", 1, 1), (0, "read", None, 5)), key="aabb")
 
-    assert verdict(read_any_history(text.encode().splitlines(), initial=5)) == "linearizable"
+    assert verdict(read_lines(text.encode().splitlines(), initial=5)) == "linearizable"
 
 
 @pytest.mark.parametrize(
@@ -421,7 +425,7 @@ def test_a_transaction_whose_end_has_no_value_keeps_its_writes():
     events = ordered((0, "txn", [["w", 1, 2]], None), (0, "txn", [["r", 1, None]], [["r", 1, 2]]))
     lines = as_json(events).encode().splitlines()
 
-    assert verdict(read_any_history(lines, "register")) == "linearizable"
+    assert verdict(read_lines(lines, "register")) == "linearizable"
 
 
 @pytest.mark.parametrize("frame", ["%s", "(%s)", "[ %s]", "  ; a comment\n%s", "\ufeff; a\n%s"])
@@ -542,6 +546,6 @@ def test_edn_may_be_nested_a_hundred_deep(opening, closing):
 def test_the_operations_of_porcupine_go_on_after_a_bracket():
     line = b'{"ClientId": 0, "Input": {"op": "get", "key": "x"}, "Call": %d, "Return": %d}'
 
-    history = read_any_history([line % (1, 2), b"]", b"[", line % (3, 4)])
+    history = read_lines([line % (1, 2), b"]", b"[", line % (3, 4)])
 
     assert len(history.operations) == 2

@@ -12,7 +12,13 @@ from hypothesis import strategies as st
 from kactors.checking.actions import Cas, Compare, DeleteKey, Get, Put, Txn, TxnResult
 from kactors.checking.errors import MalformedHistory
 from kactors.checking.fields import Json
-from kactors.checking.history import parse_history, read_history, to_json, write_history
+from kactors.checking.history import (
+    history_lines,
+    parse_history,
+    read_history,
+    to_json,
+    write_history,
+)
 from kactors.checking.operation import Operation
 from kactors.runtime.random import Random, stream
 from tests.checking.histories import op, small_history
@@ -38,7 +44,7 @@ def text(*operations: Operation) -> bytes:
 
 def parse(raw: bytes) -> list[Operation]:
     """Read a history from bytes."""
-    return list(parse_history(io.BytesIO(raw)))
+    return list(parse_history(history_lines(io.BytesIO(raw))))
 
 
 def parse_one(**fields: Json) -> Operation:
@@ -293,4 +299,4 @@ def test_a_result_with_an_error_is_a_refusal_whatever_else_it_has():
         b' "result": {"error": "busy", "value": null}}'
     )
 
-    assert [operation.error for operation in parse_history([line])] == ["busy"]
+    assert [operation.error for operation in parse(line)] == ["busy"]

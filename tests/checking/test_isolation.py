@@ -1,5 +1,6 @@
 """Transactions: each anomaly is found, named, and breaks the right level."""
 
+import io
 import json
 from itertools import count, permutations
 from typing import Any
@@ -33,8 +34,8 @@ def judged(
     events = [*begins, *ends]
     if not at_once:
         events = [event for pair in zip(begins, ends, strict=True) for event in pair]
-    lines = [json.dumps(event).encode() for event in events]
-    return check_isolation(read_any_history(lines).transactions, **options)
+    file = io.BytesIO("\n".join(map(json.dumps, events)).encode())
+    return check_isolation(read_any_history(file).transactions, **options)
 
 
 @pytest.mark.parametrize(

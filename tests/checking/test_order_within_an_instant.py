@@ -167,7 +167,7 @@ def test_the_order_of_recorded_clients_survives_in_a_file():
     file = io.StringIO()
     recorded = stale_read_of_another_client(is_one_run=True)
     write_history(recorded, file)
-    history = read_any_history(file.getvalue().encode().splitlines()).operations
+    history = read_any_history(io.BytesIO(file.getvalue().encode())).operations
     assert history == recorded
     assert "b: get 'x' -> absent (at 7 ns)" in str(check(history).failure)
 
@@ -184,12 +184,13 @@ def test_the_numbers_of_separate_recorders_give_no_order():
 def test_wrong_sequence_numbers_are_refused(numbers):
     line = {"client": "a", "op": "get", "key": "x", "call": 1, "return": 1} | numbers
     with pytest.raises(MalformedHistory, match="call_sequence"):
-        read_any_history([json.dumps(line).encode()])
+        read_any_history(io.BytesIO(json.dumps(line).encode()))
 
 
 def porcupine(*records):
     names = ("ClientId", "Input", "Call", "Output", "Return")
-    return read_any_history(json.dumps(dict(zip(names, r, strict=True))).encode() for r in records)
+    lines = [json.dumps(dict(zip(names, record, strict=True))) for record in records]
+    return read_any_history(io.BytesIO("\n".join(lines).encode()))
 
 
 def test_porcupines_clients_are_ordered_unless_their_ids_were_not_set():

@@ -18,7 +18,7 @@ from tests.checking.histories import op
 
 def read(*lines, **options):
     data = [line if isinstance(line, bytes) else line.encode() for line in lines]
-    return read_any_history([line + b"\n" for line in data], **options)
+    return read_any_history(io.BytesIO(b"".join(line + b"\n" for line in data)), **options)
 
 
 def event(kind="invoke", f="read", value=None, process=0):
@@ -36,9 +36,8 @@ NESTED = "{:type :invoke, :f :cas, :value [1 2], :process 0}"
 @pytest.mark.parametrize(
     ("lines", "model", "problem"),
     [
-        ([event().encode("utf-16-le")], "", "line 1.* UTF-16 or UTF-32"),
-        ([b"\xff\xfe\x00\xd8"], "", "invalid bytes"),
-        ([event(), b"\xff"], "", "line 2.* bytes that are not UTF-8"),
+        ([b"\xff\xfe\x00\xd8"], "", "line 1.* not UTF-16"),
+        ([event(), b"\xff"], "", "line 2.* not UTF-8.* save it as UTF-8"),
         (["INFO nothing happens"], "", "no events are in a log of Jepsen's"),
         (["client,key"], "", "the nearest one is operations"),
         (["client"], "", "write operations"),

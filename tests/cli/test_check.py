@@ -99,7 +99,7 @@ def test_the_json_says_all_that_the_text_says(tmp_path: Path) -> None:
     assert failure["until_ns"] == 3
     assert failure["state"] == "'x' is 1"
     prefix = "\n".join(map(json.dumps, failure["prefix"]))
-    assert list(parse_history(io.BytesIO(prefix.encode()))) == BAD[:2]
+    assert list(parse_history(prefix.splitlines())) == BAD[:2]
     assert run(tmp_path, prefix).exit_code == 1
     assert [one["op"] for one in failure["linearization"]] == ["put"]
 

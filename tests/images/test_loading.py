@@ -7,10 +7,10 @@ import os
 import random  # noqa: TID251 - seeded
 import subprocess
 import sys
+from compression import zstd
 from pathlib import Path
 
 import pytest
-import zstandard
 
 from kactors.images import Image, ImageError, Images, load_images, write_archive
 from tests.images.archives import (
@@ -61,7 +61,7 @@ def test_a_written_archive_is_read_back(tmp_path):
         assert images.find("shop:1.5") is images.find("b:1") is None
 
 
-@pytest.mark.parametrize("compress", [bytes, gzip.compress, zstandard.compress, lzma.compress])
+@pytest.mark.parametrize("compress", [bytes, gzip.compress, zstd.compress, lzma.compress])
 @pytest.mark.parametrize("as_folder", [False, True])
 def test_the_oci_layout_is_read_with_any_compression(tmp_path, compress, as_folder):
     layout = Layout()

@@ -1,6 +1,7 @@
 """Files and folders are read as people keep them, and their errors quote no values."""
 
 import codecs
+import io
 import json
 import os
 import traceback
@@ -23,7 +24,7 @@ from kactors.scenario.manifest_rendering import ChartOptions
 from kactors.scenario.path_kinds import is_release
 from kactors.search.job_files import suffix_for
 from kactors.whatif.additions import read_objects
-from kactors.wire.documents import MalformedDocument, read_documents, utf8_lines
+from kactors.wire.documents import MalformedDocument, read_documents
 
 MANIFEST = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: web\ndata:\n  size: groß\n"
 SCENARIO = "apiVersion: kactors.dev/v1\nkind: Scenario\nname: small\n"
@@ -128,7 +129,6 @@ def test_a_folder_of_scenarios_may_have_other_files(repository):
         MANIFEST.replace("kind:", "kind").encode(),
         MANIFEST.replace("  name", "\tname").encode(),
         MANIFEST.encode("latin-1"),
-        MANIFEST.encode("utf-16-le"),
         MANIFEST.encode("utf-16")[:-1],
         b'{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"',
         b"apiVersion: example.com/v1\nkind: Database\nspec: {}\n",
@@ -150,15 +150,13 @@ def test_text_from_windows_means_the_same(tmp_path, encoding):
     (tmp_path / "small.yml").write_bytes(from_windows(SCENARIO, encoding))
     assert not is_release(tmp_path / "small.yml")
     assert load(tmp_path / "small.yml").scenario.name == "small"
-    lines = utf8_lines(from_windows("a\u010a\nb\n", encoding).splitlines(keepends=True))
-    assert b"".join(lines).decode("utf-8-sig") == "a\u010a\r\nb\r\n"
 
 
 @pytest.mark.parametrize("encoding", ENCODINGS)
 def test_a_history_may_come_from_windows(encoding):
     text = "".join(f"{{:type :{end} :f :write :value 1 :process 0}}\n" for end in ("invoke", "ok"))
-    history = read_any_history(from_windows(text, encoding).splitlines(keepends=True))
-    assert history.operations == read_any_history(text.encode().splitlines()).operations != []
+    history = read_any_history(io.BytesIO(from_windows(text, encoding)))
+    assert history.operations == read_any_history(io.BytesIO(text.encode())).operations != []
 
 
 def test_a_fault_plan_may_come_from_windows():

@@ -4,6 +4,7 @@ import bz2
 import gzip
 import json
 import lzma
+from compression import zstd
 from io import BytesIO
 from pathlib import Path
 from typing import Any
@@ -106,7 +107,7 @@ def test_files_in_any_usual_form_hold_the_same_cluster(tmp_path: Path) -> None:
 
     for data in (
         gzip.compress(yaml_text), bz2.compress(json_text), lzma.compress(yaml_text),
-        yaml_text.decode().encode("utf-16"),
+        zstd.compress(yaml_text), yaml_text.decode().encode("utf-16"),
         b"\xef\xbb\xbf" + yaml_text, b"\xef\xbb\xbf" + json_text, json_text.replace(b"\n", b"\r\n"),
         nodes + b"---\n" + pods, nodes + write_json(tmp_path / "q", *items[1:]).read_bytes(),
         orjson.dumps(json.loads(json_text)), single, single.replace(b"---\n", b""),

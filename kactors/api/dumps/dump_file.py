@@ -6,12 +6,9 @@ including Secrets, are skipped without parsing. Files in other forms are read by
 `kactors.wire.documents`.
 """
 
-import bz2
-import gzip
-import lzma
+import io
 import re
-import zlib
-from collections.abc import Callable, Generator, Iterator, Mapping
+from collections.abc import Generator, Iterator
 from typing import Any, Final
 
 import orjson
@@ -20,20 +17,16 @@ from kactors.api.dumps.errors import BadDump
 from kactors.api.dumps.kinds import is_known
 from kactors.api.objects import Object
 from kactors.api.other_tools import other_tool_advice
+from kactors.system.decoding import NotText, text_blocks
+from kactors.system.decompression import DamagedData, decompressed
 from kactors.wire.block_yaml import BlockReader, UnusualYaml
-from kactors.wire.documents import BYTES_MAX, MalformedDocument, decoded, read_documents
+from kactors.wire.documents import BYTES_MAX, MalformedDocument, read_documents
 
 CUT_OFF: Final = "the file ends too early: the dump was cut off, write it again"
 
 _NEW_LINE: Final = b"\n"
-_WIDE: Final = (b"\xff\xfe", b"\xfe\xff", b"\0\0\xfe\xff")
-_MARK: Final = b"\xef\xbb\xbf"
-_UNPACK: Final[Mapping[bytes, Callable[[bytes], bytes]]] = {
-    b"\x1f\x8b": gzip.decompress,
-    b"BZh": bz2.decompress,
-    b"\xfd7zXZ": lzma.decompress,
-}
-_OTHER_PACKED: Final = {b"PK\x03\x04": "a ZIP archive", b"\x28\xb5\x2f\xfd": "compressed by zstd"}
+#: Where files were joined, a byte-order mark may stand between two documents.
+_MARK: Final = "\ufeff".encode()
 _SEPARATOR: Final = re.compile(rb"---[ \t]*(?:#.*)?(?:\n|\Z)")
 _YAML_LIST: Final = b"apiVersion: v1\nitems:\n- "
 _YAML_END: Final = b"\nkind: "
@@ -72,14 +65,24 @@ def objects_in(data: bytes, name: str) -> Iterator[tuple[int, Any]]:
 
 
 def plain_text(data: bytes, name: str) -> bytes:
-    """Return a file unpacked, as UTF-8 with Unix line ends. Raises: `BadDump`."""
-    data = _decompress(data, name).removeprefix(_MARK)
-    if data.startswith(_WIDE):  # PowerShell's '>' writes UTF-16
-        try:
-            data = decoded(data).encode()
-        except MalformedDocument as problem:
-            raise BadDump(f"{name}:{problem.line}: {problem.problem}") from problem
-    return data.replace(b"\r\n", b"\n") if b"\r\n" in data else data
+    """Return a file unpacked, as UTF-8 with Unix line ends.
+
+    Raises:
+        BadDump: the file is damaged, or is not text.
+    """
+    if data.startswith(b"PK\x03\x04"):
+        raise BadDump(f"{name}: this file is a ZIP archive: unpack it first, or use gzip")
+    text = io.BytesIO()
+    try:
+        with decompressed(io.BytesIO(data), data) as content:
+            text.writelines(block.encode() for block in text_blocks(content))
+    except DamagedData as problem:
+        raise BadDump(
+            f"{name}: the compressed file is damaged or cut off: copy or write it again"
+        ) from problem
+    except NotText as problem:
+        raise BadDump(f"{name}:{problem.line}: {problem}") from None
+    return text.getvalue()
 
 
 def _next_separator(data: bytes, start: int) -> re.Match[bytes] | None:
@@ -91,22 +94,6 @@ def _next_separator(data: bytes, start: int) -> re.Match[bytes] | None:
             return None
         separator = _SEPARATOR.match(data, start)
     return separator
-
-
-def _decompress(data: bytes, name: str) -> bytes:
-    """Return the content of a compressed file."""
-    for begin, description in _OTHER_PACKED.items():
-        if data.startswith(begin):
-            raise BadDump(f"{name}: this file is {description}: unpack it first, or use gzip")
-    for begin, unpack in _UNPACK.items():
-        if data.startswith(begin):
-            try:
-                return unpack(data)
-            except (EOFError, OSError, ValueError, lzma.LZMAError, zlib.error) as problem:
-                raise BadDump(
-                    f"{name}: the compressed file is damaged or cut off: copy or write it again"
-                ) from problem
-    return data
 
 
 def _parse_document(data: bytes, name: str, line: int) -> Iterator[tuple[int, Any]]:
@@ -189,8 +176,6 @@ def _json_items(
         except orjson.JSONDecodeError as problem:
             location = f"{name}:{line + problem.lineno - 1}"
             message = f"this is not valid JSON: {problem.msg} (column {problem.colno})"
-            if "UTF-8" in problem.msg:
-                message = "this text is not UTF-8: save it as UTF-8"
             raise BadDump(f"{location}: {message}") from problem
         yield line, _with_shared_spec(obj, shared)
         line += data.count(b"\n", start, stop) + 2
@@ -231,11 +216,7 @@ def _yaml_items(data: bytes, name: str, line: int) -> Iterator[tuple[int, Any]]:
         following = data.find(b"\n- ", start, end)
         stop = end if following < 0 else following
         item = data[start:stop]
-        try:
-            text = decoded(item)
-        except MalformedDocument as problem:
-            raise BadDump(f"{name}:{line + problem.line - 1}: {problem.problem}") from problem
-        yield line, reader.read(text, line)
+        yield line, reader.read(item.decode(), line)
         line += item.count(b"\n") + 1
         start = stop + 3
 

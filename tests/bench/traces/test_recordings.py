@@ -9,6 +9,7 @@ import pytest
 from kactors.bench.traces.events import TraceError
 from kactors.bench.traces.readers import recording
 from kactors.runtime.random import stream
+from kactors.system import decoding
 from tests.bench.traces.helpers import read, replayed
 
 SPEC = {"containers": [{"name": "c", "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}]}
@@ -67,6 +68,7 @@ WATCHED = "".join(json.dumps(state, indent=4) + "\n" for state in STATES)
 )
 def test_pods_run_as_long_as_in_the_recording(tmp_path, content, monkeypatch):
     monkeypatch.setattr(recording, "_CHUNK", 7)
+    monkeypatch.setattr(decoding, "BLOCK_BYTES", 7)
 
     pods, notes = read(tmp_path, content)
 

@@ -7,11 +7,11 @@ import io
 import lzma
 import tarfile
 import zipfile
+from compression import zstd
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-import zstandard
 
 from kactors.bench.traces.events import ROUNDED_UP, PodArrival, TraceError
 from kactors.bench.traces.readers.files import Source
@@ -46,17 +46,17 @@ def padded(archive):
 
 
 def as_by_pzstd(data):
-    frame = zstandard.compress(data)
+    frame = zstd.compress(data)
     return b"\x50\x2a\x4d\x18\x04\0\0\0" + len(frame).to_bytes(4, "little") + frame
 
 
 def in_frames(data):
-    return b"".join(map(zstandard.compress, (data[:20], b"", data[20:])))
+    return b"".join(map(zstd.compress, (data[:20], b"", data[20:])))
 
 
 @pytest.mark.parametrize(
     "pack",
-    [gzip.compress, bz2.compress, lzma.compress, zstandard.compress, in_frames, zipped, tarred,
+    [gzip.compress, bz2.compress, lzma.compress, zstd.compress, in_frames, zipped, tarred,
      as_by_pzstd],
 )  # fmt: skip
 def test_compressed_files_are_read(tmp_path, pack):
@@ -172,8 +172,9 @@ def test_a_bad_row_is_an_error_with_its_line(tmp_path, row, message):
         ("apiVersion: v1\n", "this is YAML"),
         (gzip.compress(PLAIN.encode(), mtime=0)[:-9], "damaged or cut off"),
         (in_frames(PLAIN.encode())[:-9], "damaged or cut off"),
+        (PLAIN.replace("\na,", "\nä,").encode("cp1252"), r":\d: this text is not UTF-8: save it"),
         (tarred(b"About this trace", PLAIN.encode()), "has several files"),
-        (padded(tarred(PLAIN.encode()))[:-8] + bytes(8), "CRC check failed"),
+        (padded(tarred(PLAIN.encode()))[:-8] + bytes(8), "damaged or cut off"),
         ("cpu,memory_gib\n1,512m\n", "would be 0.512 bytes"),
     ],
 )

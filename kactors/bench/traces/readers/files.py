@@ -1,65 +1,31 @@
-"""Opens the files of traces as streams, however they are compressed and encoded."""
+"""Opens the files of traces as streams, however they are compressed or archived."""
 
-import bz2
-import codecs
-import gzip
 import io
-import lzma
 import sys
 import tarfile
 import zipfile
-import zlib
 from collections.abc import Iterator
+from compression import lzma, zlib, zstd
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Any, Final
-
-import zstandard
+from typing import IO, Any, Final, cast
 
 from kactors.bench.traces.events import TraceError
+from kactors.system.decoding import NotText
+from kactors.system.decompression import DamagedData, decompressed
 
 #: The number of bytes by which a file is recognized.
 HEAD_BYTES: Final = 65536
+#: A zip archive unpacks its members itself, and passes on the errors of the compressors.
 _DAMAGED: Final = (
+    DamagedData,
     EOFError,
     lzma.LZMAError,
     tarfile.TarError,
     zipfile.BadZipFile,
     zlib.error,
-    zstandard.ZstdError,
+    zstd.ZstdError,
 )
-#: zstd is unpacked in pieces of this size, each of which may grow 30,000 times.
-_PACKED_BYTES: Final = 1024
-
-
-class _ZstdFile(io.RawIOBase):
-    """Unpacks zstd. The library's own reader takes a file that is cut off for a shorter one."""
-
-    def __init__(self, packed: io.RawIOBase) -> None:
-        self._packed = packed
-        self._frame = zstandard.ZstdDecompressor().decompressobj()
-        self._unread = io.BytesIO()
-
-    def readinto(self, buffer: Any) -> int:
-        while not (count := self._unread.readinto(buffer)):
-            data = self._frame.unused_data or self._packed.read(_PACKED_BYTES)
-            if not data:
-                if self._frame.eof:
-                    break
-                raise EOFError
-            if self._frame.eof:
-                self._frame = zstandard.ZstdDecompressor().decompressobj()
-            self._unread = io.BytesIO(self._frame.decompress(data))
-        return count
-
-
-_UNPACKERS: Final[dict[bytes, Any]] = {
-    b"\x1f\x8b": gzip.open,
-    b"BZh": bz2.open,
-    b"\xfd7zXZ": lzma.open,
-    b"\x28\xb5\x2f\xfd": _ZstdFile,
-    b"\x50\x2a\x4d\x18": _ZstdFile,  # a skippable frame, with which pzstd begins
-}
 
 
 class Source(io.RawIOBase):
@@ -86,24 +52,6 @@ class Source(io.RawIOBase):
         buffer[: len(data)] = data
         return len(data)
 
-    @property
-    def encoding(self) -> str:
-        """The encoding of text: UTF-8, UTF-16 as PowerShell writes it, or that of Windows."""
-        head = self.head
-        if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-            return "utf-16"
-        if head[:4].count(0) == 2:
-            return "utf-16-le" if head[0] else "utf-16-be"
-        try:
-            codecs.getincrementaldecoder("utf-8")().decode(head)
-        except UnicodeDecodeError:
-            return "cp1252"
-        return "utf-8-sig"
-
-    def text(self) -> io.TextIOWrapper:
-        """Return the stream as text, in which every kind of line end is a newline."""
-        return io.TextIOWrapper(io.BufferedReader(self), self.encoding, errors="replace")
-
 
 @contextmanager
 def open_source(file: Path) -> Iterator[Source]:
@@ -119,9 +67,8 @@ def open_source(file: Path) -> Iterator[Source]:
             if source.head.startswith(b"PK\x03\x04"):
                 whole = stream if stream.seekable() else io.BytesIO(source.readall())
                 source = Source(_zip_member(stack.enter_context(zipfile.ZipFile(whole)), file))
-            for magic, unpack in _UNPACKERS.items():
-                if source.head.startswith(magic):
-                    source = Source(stack.enter_context(unpack(source)))
+            content = stack.enter_context(decompressed(cast("IO[bytes]", source), source.head))
+            source = Source(content)
             if source.head[257:262] != b"ustar":
                 yield source
                 return
@@ -131,7 +78,7 @@ def open_source(file: Path) -> Iterator[Source]:
             several = f"{file}: this archive has several files: unpack it first"
             try:
                 yield Source(io.BytesIO() if first is None else archive.extractfile(first))
-            except TraceError:  # the first file may be a README
+            except TraceError, NotText:  # the first file may be a README
                 if not any(members):
                     raise
                 raise TraceError(several) from None
@@ -142,6 +89,8 @@ def open_source(file: Path) -> Iterator[Source]:
         raise TraceError(
             f"{file}: the compressed file is damaged or cut off: download or compress it again"
         ) from problem
+    except NotText as problem:
+        raise TraceError(f"{file}:{problem.line}: {problem}") from None
     except OSError as problem:
         raise TraceError(f"{file}: {problem.strerror or problem}") from problem
 

@@ -12,6 +12,7 @@ from kactors.bench.traces import cells
 from kactors.bench.traces.events import GPU, TraceError
 from kactors.bench.traces.readers.files import HEAD_BYTES, open_source
 from kactors.bench.traces.readers.layouts import FIELDS, Column, Layout, normal_name, units_of
+from kactors.system.decoding import decode_text
 from kactors.wire.plain_scalars import MalformedDocument
 from kactors.wire.yaml_values import yaml_documents
 
@@ -76,9 +77,9 @@ def read_mappings(file: Path, *, built_in: bool = False) -> list[Layout]:
         TraceError: the file cannot be read, or is invalid.
     """
     with open_source(file) as source:
-        text = source.text().read(HEAD_BYTES + 1)
-    if len(text) > HEAD_BYTES:
-        raise TraceError(f"{file}: this is too large for a mapping: give a trace with --trace")
+        if len(source.head) == HEAD_BYTES:
+            raise TraceError(f"{file}: this is too large for a mapping: give a trace with --trace")
+        text = decode_text(source.head)
     layouts, line = [], 1
     try:
         for document in yaml_documents(text):

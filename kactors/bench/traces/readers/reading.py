@@ -22,6 +22,7 @@ from kactors.bench.traces.readers.simkube import SimKubeTrace, is_packed_trace, 
 from kactors.bench.traces.readers.swf import SwfConverter
 from kactors.bench.traces.readers.table import Table
 from kactors.bench.traces.submissions import Entry, Origin, Submission
+from kactors.system.decoding import decode_text, text_blocks, text_lines
 
 _CONVERTERS: Final[dict[str, type[Converter]]] = {
     "": Converter,
@@ -57,7 +58,7 @@ class Reading(ExitStack):
         """Yield the events of a file, except for those that depend on other files."""
         with open_source(file) as source:
             name = str(file)
-            start = source.head.decode(source.encoding, "replace").lstrip()
+            start = decode_text(source.head, lenient=True).lstrip()
             for magic, kind in _BINARY.items():
                 if source.head.startswith(magic):
                     raise TraceError(f"{file}: this is a file of {kind}: export its table as CSV")
@@ -68,13 +69,14 @@ class Reading(ExitStack):
             elif not start:
                 raise TraceError(f"{file}: the file is empty: give a file with pods or nodes")
             elif start.startswith(("{", "[")):
-                yield from self._of_json(json_values(source.text(), name, notes), name, notes)
+                values = json_values(text_blocks(source), name, notes)
+                yield from self._of_json(values, name, notes)
             elif start.startswith(("apiVersion:", "---")):
                 raise TraceError(
                     f"{file}: this is YAML: record with `-o json`, or give a dump with --cluster"
                 )
             else:
-                table = Table(source.text(), name, notes, self._formats)
+                table = Table(text_lines(source), name, notes, self._formats)
                 yield from self._of_table(table, name, notes)
 
     def rest(self) -> Iterator[Entry]:

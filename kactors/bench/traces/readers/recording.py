@@ -7,7 +7,8 @@ objects: a pod arrives at its creation, and runs as long as it did between its b
 import json
 import re
 from collections.abc import Iterator
-from typing import IO, Any, Final
+from itertools import islice
+from typing import Any, Final
 
 import attrs
 
@@ -27,6 +28,7 @@ from kactors.bench.traces.readers.objects import (
 from kactors.bench.traces.readers.refusals import KNOWN_FORMATS
 from kactors.bench.traces.submissions import Entry, Origin, Submission
 from kactors.errors import KactorsError
+from kactors.system.decoding import BLOCK_BYTES
 
 _CHUNK: Final = 1 << 20
 _SPACE: Final = re.compile(r"[\s\ufeff]*")
@@ -36,7 +38,7 @@ _LAST_LINE: Final = re.compile(r"[^\n]*\s*")
 _ENDED_MAX: Final = 100_000
 
 
-def json_values(stream: IO[str], file: str, notes: Notes) -> Iterator[tuple[int, Any]]:
+def json_values(blocks: Iterator[str], file: str, notes: Notes) -> Iterator[tuple[int, Any]]:
     """Yield the JSON values that follow each other in a text, each with its line.
 
     Raises:
@@ -72,7 +74,9 @@ def json_values(stream: IO[str], file: str, notes: Notes) -> Iterator[tuple[int,
                     line,
                 )
                 return
-            more = stream.read(max(_CHUNK, len(text) - position))
+            # The value is parsed again from its start, so the text doubles to keep that linear.
+            wanted = max(_CHUNK, len(text) - position)
+            more = "".join(islice(blocks, 1 + wanted // BLOCK_BYTES))
             text, position, ended = text[position:] + more, 0, not more
             continue
         yield line, value

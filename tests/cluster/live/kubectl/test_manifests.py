@@ -97,7 +97,7 @@ def test_values_are_those_of_json(tmp_path: Path) -> None:
         ("apiVersion: v1\nkind: Pod\nkind: Pod\n", r":3: the key 'kind' stands there twice"),
         ("a: {b: 1\n", r"file\.yaml:2: this is not valid YAML: .*expected ',' or '}'"),
         ("? [a]\n: 1\n", r":1: a key is text: quote it"),
-        ("a: \x00\n", r"file\.yaml:1: this text is UTF-16"),
+        ("a: \x00\n", r"file\.yaml:1: .* control character U\+0000"),
     ],
 )
 def test_what_is_no_object(tmp_path: Path, text: str, said: str) -> None:
