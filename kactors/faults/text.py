@@ -3,23 +3,17 @@
 An object becomes a mapping with the name of its class under ``kind``, and its fields except for
 those with their defaults. Times have a shorter form: ``{at: 5}``, ``{for: 3}``, ``{until: 8}``.
 Seconds may be given as a duration, such as ``1m30s``.
-
-Values are read by PyYAML's safe loader or by `json`. The reader of manifests finds repeated keys
-and the line of an error.
 """
 
 import json
 import re
 import warnings
-from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
 from enum import Enum
 from typing import Any
 
 import attrs
-import yaml
 
 from kactors.console.durations import DURATION_EXAMPLES, parse_seconds
 from kactors.errors import KactorsError, UntestedWarning
@@ -30,7 +24,7 @@ from kactors.faults.fault import KIND_MODULES, KINDS, Fault
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import TRIGGERS, At, For, Messages, Until, When
 from kactors.transport.latency import LATENCIES
-from kactors.wire.yaml_values import TOO_MANY_ALIASES, yaml_documents
+from kactors.wire.documents import Document, MalformedDocument, read_documents
 from kactors.wire.yaml_writer import yaml_text
 
 #: The classes of all faults.
@@ -204,7 +198,7 @@ def from_yaml(text: str) -> FaultPlan:
     Raises:
         SchemaError: the text is not a valid plan; the message contains the line and the field.
     """
-    return _load_plan(text, _load_yaml)
+    return _read_plan(text)
 
 
 def to_json(plan: FaultPlan) -> str:
@@ -218,65 +212,35 @@ def from_json(text: str) -> FaultPlan:
     Raises:
         SchemaError: the text is not a valid plan; the message contains the line and the field.
     """
-    return _load_plan(text, _load_json)
+    repeated: list[tuple[int, str]] = []
+    # In JSON a tab is only white space, but YAML does not allow it everywhere.
+    plan = _read_plan(text.replace("\t", " "), repeated)
+    for _line, key in repeated:
+        problem = f"a fault plan repeats the key {key!r}, and only the last counts: keep one"
+        warning = Notice("ignored-input", problem, input=key, of="fault-plan")
+        warnings.warn(UntestedWarning(warning), stacklevel=2)
+    return plan
 
 
-def _load_plan(text: str, load: Callable[[str], Any]) -> FaultPlan:
+def _read_plan(text: str, repeated: list[tuple[int, str]] | None = None) -> FaultPlan:
+    # Values must stay exact: 1 instead of 1.0 would give a fault other random numbers.
     try:
-        return from_plain(load(text))
+        documents = list(read_documents(text, repeated, exact=True))
+    except MalformedDocument as exc:
+        raise SchemaError(exc.problem, line=exc.line) from None
+    if len(documents) > 1:
+        problem = "a fault plan is one document: put all faults into one list"
+        raise SchemaError(problem, line=documents[1].line)
+    document = documents[0] if documents else Document(None)
+    try:
+        return from_plain(document.value)
     except SchemaError as exc:
-        if exc.line is not None:
-            raise
-        line = _line_of(text, exc.path)
+        line = _line_of(document, exc.path)
         raise SchemaError(exc.problem, path=exc.path, line=line) from exc.__cause__
 
 
-def _load_yaml(text: str) -> Any:
-    repeated: list[tuple[int, str]] = []
-    cause = "a tag, key or value is invalid"  # PyYAML's messages quote the text
-    try:
-        list(yaml_documents(text, repeated=repeated))
-    except ValueError as exc:
-        cause = getattr(exc, "problem", cause).removeprefix("this is not valid YAML: ")
-        if cause.startswith(TOO_MANY_ALIASES):
-            raise SchemaError(f"{cause}: write the faults out") from None
-    for line, key in repeated:
-        raise SchemaError(f"{key!r} is given twice: keep one of them", line=line)
-    # The values of that reader would change what stored plans mean: it reads a host named y as
-    # true, and 1.0 as 1, which gives a fault another stream of random numbers.
-    try:
-        return yaml.safe_load(text)
-    except (yaml.YAMLError, ValueError) as exc:  # the latter for 0x_ and impossible dates
-        mark = getattr(exc, "problem_mark", None)
-        number = mark.line + 1 if mark is not None else None
-        raise SchemaError(f"this is not YAML ({cause}): correct it", line=number) from None
-    except RecursionError as exc:
-        raise SchemaError("this is nested too deeply for a fault plan: flatten it") from exc
-
-
-def _json_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    for key, count in Counter(key for key, _ in pairs).items():
-        if count > 1:
-            problem = f"a fault plan repeats the key {key!r}, and only the last counts: keep one"
-            warning = Notice("ignored-input", problem, input=key, of="fault-plan")
-            warnings.warn(UntestedWarning(warning), stacklevel=1)
-    return dict(pairs)
-
-
-def _load_json(text: str) -> Any:
-    try:
-        return json.loads(text.removeprefix("\ufeff"), object_pairs_hook=_json_object)
-    except json.JSONDecodeError as exc:
-        raise SchemaError(f"this is not JSON ({exc.msg}): correct it", line=exc.lineno) from exc
-    except RecursionError as exc:
-        raise SchemaError("this is nested too deeply for a fault plan: flatten it") from exc
-
-
-def _line_of(text: str, path: str) -> int | None:
+def _line_of(document: Document, path: str) -> int | None:
     """Return the line on which the part at ``path`` begins, or that of the nearest part above."""
     keys = tuple(int(key) if key.isdecimal() else key for key in re.findall(r"[^.\[\]]+", path))
-    with suppress(ValueError):
-        for document in yaml_documents(text):  # JSON is YAML, near enough for lines
-            lines = (document.lines.get(keys[:depth]) for depth in range(len(keys), -1, -1))
-            return next(filter(None, lines), None)
-    return None
+    lines = (document.lines.get(keys[:depth]) for depth in range(len(keys), -1, -1))
+    return next(filter(None, lines), None)

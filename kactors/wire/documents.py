@@ -31,7 +31,13 @@ from kactors.wire.plain_scalars import (
     Path,
     resolve_plain,
 )
-from kactors.wire.yaml_values import TOO_DEEP, TOO_MANY_ALIASES, joined, yaml_documents
+from kactors.wire.yaml_values import (
+    TOO_DEEP,
+    TOO_MANY_ALIASES,
+    duplicate_key,
+    joined,
+    yaml_documents,
+)
 
 __all__ = [
     "DEPTH_MAX",
@@ -67,7 +73,7 @@ _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 
 
 def read_documents(
-    data: bytes | str, repeated: list[tuple[int, str]] | None = None
+    data: bytes | str, repeated: list[tuple[int, str]] | None = None, *, exact: bool = False
 ) -> Iterator[Document]:
     """Yield the documents of a file, in order. An empty one is left out or has the value None.
 
@@ -75,6 +81,9 @@ def read_documents(
         data: the contents of the file.
         repeated: a list to which duplicate YAML keys are added, with their lines; None to reject
             them.
+        exact: whether the file is one that no Go program reads, such as a fault plan. Then ``1.0``
+            stays a float, ``y`` is text, and a mapping's own keys win over merged ones. JSON is
+            read as YAML, so that its values have lines, too.
 
     Raises:
         MalformedDocument: the document is malformed.
@@ -94,13 +103,13 @@ def read_documents(
         # Each branch consumes a separator or a document, and sets `end` to the position after it.
         if separator := _SEPARATOR.match(text, offset):
             end = separator.end()
-        elif _JSON_BEGINS.match(text, offset) and (parsed := _json_value(text, offset, line)):
+        elif not exact and (parsed := _json_value(text, offset, line)):
             value, end = parsed
             yield Document(value, line)
             end = _end_of_match(_END_MARKER, text, end)
         else:
             end = _end_of_document(text, offset)
-            for document in _parse_yaml_part(text, offset, end, line, repeated):
+            for document in _parse_yaml_part(text, offset, end, line, repeated, exact=exact):
                 aliased += document.aliased
                 if aliased > VALUES_MAX:
                     raise MalformedDocument(TOO_MANY_ALIASES, document.line)
@@ -140,7 +149,13 @@ def _end_of_document(text: str, offset: int) -> int:
 
 
 def _parse_yaml_part(
-    text: str, start: int, end: int, line: int, repeated: list[tuple[int, str]] | None = None
+    text: str,
+    start: int,
+    end: int,
+    line: int,
+    repeated: list[tuple[int, str]] | None = None,
+    *,
+    exact: bool = False,
 ) -> Iterator[Document]:
     """Parse ``text[start:end]``, which begins at line ``line`` of the file, as YAML."""
     part = text[start:end]
@@ -152,7 +167,7 @@ def _parse_yaml_part(
         )
     if not part.endswith("\n"):
         part += "\n"  # as kubectl does; it matters for a literal block at the end of the file
-    yield from yaml_documents(part, line, repeated)
+    yield from yaml_documents(part, line, repeated, exact=exact)
 
 
 # JSON -------------------------------------------------------------------------------------------
@@ -164,6 +179,8 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
     Raises:
         MalformedDocument: the text is neither JSON nor YAML.
     """
+    if not _JSON_BEGINS.match(text, start):
+        return None
     try:
         value, end = _DECODER.raw_decode(text, _end_of_match(_SPACE_BEFORE_BRACE, text, start))
         return _as_kubectl_reads(value, line), end
@@ -187,7 +204,7 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
     try:
         list(_parse_yaml_part(text, start, end, line))
     except MalformedDocument as problem:
-        if "twice" in problem.problem:
+        if problem.problem.startswith("duplicate key"):
             raise
         raise MalformedDocument(message, error_line, column) from problem
     return None
@@ -197,7 +214,7 @@ def _dict_with_unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     mapping = dict(pairs)
     if len(mapping) < len(pairs):
         [(twice, _)] = Counter(name for name, _ in pairs).most_common(1)
-        raise ValueError(f"the key {twice!r} stands there twice: keep one")
+        raise ValueError(duplicate_key(twice))
     return mapping
 
 

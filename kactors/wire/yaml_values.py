@@ -22,6 +22,7 @@ from kactors.wire.plain_scalars import (
     MalformedDocument,
     Path,
     key_text,
+    resolve_exactly,
     resolve_plain,
     resolve_tagged,
 )
@@ -40,13 +41,22 @@ TOO_DEEP: Final = f"values are nested more than {DEPTH_MAX} deep"
 TOO_MANY_ALIASES: Final = f"aliases make more than {VALUES_MAX:,} values of it"
 
 
+def duplicate_key(key: str) -> str:
+    """Return the message for a key that a mapping has twice."""
+    return f"duplicate key {key!r}: keep one"
+
+
 def joined(text: str) -> str:
     """Return text with surrogate pairs replaced by their characters."""
     return text.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
 
 
 def yaml_documents(
-    text: str, first_line: int = 1, repeated: list[tuple[int, str]] | None = None
+    text: str,
+    first_line: int = 1,
+    repeated: list[tuple[int, str]] | None = None,
+    *,
+    exact: bool = False,
 ) -> Iterator[Document]:
     """Yield the YAML documents in a text.
 
@@ -54,15 +64,16 @@ def yaml_documents(
         text: the contents of a file, or a part of it.
         first_line: the line number at which the text begins.
         repeated: a list to which duplicate keys are added, with their lines; None to reject them.
+        exact: as for `kactors.wire.documents.read_documents`.
 
     Raises:
         MalformedDocument: the document is malformed.
     """
-    builder = _Builder(first_line, repeated)
+    builder = _Builder(first_line, repeated, exact)
     try:
         for event in _events(text):
             if isinstance(event, yaml.DocumentStartEvent):
-                builder = _Builder(first_line, repeated)
+                builder = _Builder(first_line, repeated, exact)
             elif isinstance(event, yaml.DocumentEndEvent):
                 yield builder.document()
             else:
@@ -233,6 +244,7 @@ class _Builder:
 
     first_line: int = 1
     repeated: list[tuple[int, str]] | None = None
+    exact: bool = False
     frames: list[_Frame] = attrs.field(factory=list)
     anchors: dict[str, tuple[Any, int]] = attrs.field(factory=dict)
     lines: dict[Path, int] = attrs.field(factory=dict)
@@ -300,7 +312,7 @@ class _Builder:
         plain = bool(event.implicit[0]) and not event.tag
         size = 1 + len(event.value) // _CHARACTERS_PER_VALUE
         if not self._expects_key():
-            value = _scalar_value(event, plain, line)
+            value = _scalar_value(event, plain, line, exact=self.exact)
             if event.anchor:
                 self.anchors[event.anchor] = (value, size)
             self._attach(value, size, line)
@@ -308,6 +320,8 @@ class _Builder:
         if event.value == "<<" and (plain or event.tag == f"{_TAG}merge"):
             self.frames[-1].key, self.frames[-1].merging = "<<", True
             return
+        if plain and self.exact and resolve_exactly(event.value) == event.value:
+            plain = False  # Go would turn the key y into true
         key = _key_of(event.value if plain else _scalar_value(event, plain, line), plain, line)
         if event.anchor:
             self.anchors[event.anchor] = (key, size)
@@ -317,8 +331,7 @@ class _Builder:
         frame = self.frames[-1]
         if key in frame.seen_keys:
             if self.repeated is None:
-                # A released guide asserts this very text.
-                raise MalformedDocument(f"the key {key!r} stands there twice: keep one", line)
+                raise MalformedDocument(duplicate_key(key), line)
             self.repeated.append((line, key))
         frame.seen_keys.add(key)
         frame.key = key
@@ -341,8 +354,10 @@ class _Builder:
             parts = value if isinstance(value, list) else [value]
             if not all(isinstance(part, dict) for part in parts):
                 raise MalformedDocument("<< takes a mapping, or a list of mappings", line)
+            own = {key: frame.value[key] for key in frame.seen_keys} if self.exact else {}
             for part in reversed(parts):
                 frame.value |= _copy(part, 0, line)  # also over keys above it, as in Go
+            frame.value |= own
             frame.key, frame.merging = None, False
         else:
             frame.value[frame.key] = value
@@ -370,13 +385,13 @@ def _copy(value: Any, depth: int, line: int) -> Any:
     return [_copy(item, depth + 1, line) for item in value]
 
 
-def _scalar_value(event: Any, plain: bool, line: int) -> Any:
+def _scalar_value(event: Any, plain: bool, line: int, *, exact: bool = False) -> Any:
     """Return the value of a scalar event."""
     text = joined(event.value) if _SURROGATE.search(event.value) else event.value
     tag = (event.tag or "").removeprefix(_TAG)
     try:
         if plain:
-            return resolve_plain(text)
+            return resolve_exactly(text) if exact else resolve_plain(text)
         if tag == "binary":
             digits = text.replace("\r", "").replace("\n", "")
             return base64.b64decode(digits, validate=True).decode("utf-8", "replace")

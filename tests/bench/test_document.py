@@ -24,7 +24,7 @@ def test_every_value_knows_its_line() -> None:
     ("text", "line", "says"),
     [
         ("a: [1\n", 2, "is not valid YAML"),
-        ("a: 1\na: 2\n", 2, "stands there twice"),
+        ("a: 1\na: 2\n", 2, "duplicate key"),
         ("a: !!int 'os.system'\n", 1, "not of the type !!int"),
         ("a: &x\n- *x\n", 2, "contains itself"),
     ],

@@ -1,5 +1,6 @@
 """Plans as YAML and JSON: there and back, and errors that name line, field and remedy."""
 
+import json
 import re
 
 import pytest
@@ -75,6 +76,30 @@ def test_a_stored_plan_keeps_its_floats_and_a_host_named_y() -> None:
     assert repr(crash) == "Crash('y', start=At(1.0))"
 
 
+@pytest.mark.parametrize(
+    ("written", "seconds"),
+    [("1e-3", "0.001"), ("2e0", "2.0"), ("2", "2"), ("1:30", "90"), ("1:00.5", "60.5")],
+)
+def test_a_time_may_be_any_number_of_yaml(written: str, seconds: str) -> None:
+    (crash,) = from_yaml(f"faults: [{{kind: Crash, host: a, start: {{at: {written}}}}}]").faults
+    assert repr(crash) == f"Crash('a', start=At({seconds}))"
+
+
+def test_the_own_keys_of_a_fault_win_over_merged_ones() -> None:
+    text = "faults:\n- &first {kind: Crash, host: a, start: {at: 1}}\n- {host: b, <<: *first}"
+    assert [fault.hosts() for fault in from_yaml(text).faults] == [("a",), ("b",)]
+
+
+def test_a_stored_plan_keeps_the_exact_values_of_a_trigger() -> None:
+    where = {"y": 2**64 + 1, "rate": 1e-06, "whole": 1.0, "text": "\U0001f600"}
+    trigger = {"kind": "Delivered", "tag": "t", "where": where}
+    fault = {"kind": "Crash", "host": "a", "start": {"kind": "When", "trigger": trigger}}
+    plan = from_plain({"faults": [fault]})
+
+    assert repr(from_json(json.dumps(to_plain(plan), indent="\t"))) == repr(plan)
+    assert repr(from_yaml(to_json(plan))) == repr(from_yaml(to_yaml(plan))) == repr(plan)
+
+
 DELAY = """faults:
 - kind: Delay
   source: a
@@ -127,13 +152,14 @@ CRASH = "faults:\n- kind: Crash\n  host: a\n"
             DELAY,
             "line 5, faults[0].latency: Uniform(low=2, high=1): low lies above high",
         ),
-        (CRASH + "  host: b\n", "line 4: 'host' is given twice: keep one of them"),
-        ("faults: 2026-13-45", "line 1: this is not YAML ("),
-        ("faults: \ud800", "this is not YAML ("),
-        ("[a]: b", "line 1: this is not YAML ("),
-        ("faults: [", "line 1: this is not YAML ("),
-        ("faults: !!python/object:x y", "line 1: this is not YAML ("),
-        ("[" * 2000, "this is nested too deeply for a fault plan: flatten it"),
+        (CRASH + "  host: b\n", "line 4: duplicate key 'host': keep one"),
+        ("faults: 2026-13-45", "line 1, faults: found '2026-13-45': give a list"),
+        ("faults: \ud800", "line 1: this is not valid YAML"),
+        ("[a]: b", "line 1: a key is text"),
+        ("faults: [", "line 2: this is not valid YAML"),
+        ("faults: !!python/object:x y", "line 1, faults: found 'y': give a list"),
+        ("[" * 200, "line 1: values are nested more than 100 deep"),
+        ("faults: []\n---\nfaults: []", "line 3: a fault plan is one document"),
     ],
 )
 def test_yaml_that_is_no_plan_is_explained(text: str, says: str) -> None:
@@ -144,13 +170,13 @@ def test_yaml_that_is_no_plan_is_explained(text: str, says: str) -> None:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("{", "line 1: this is not JSON (Expecting property name enclosed in double quotes)"),
+        ("{", "the text ends too early"),
         (
             '{"faults": [\n{"kind": "Crash",\n "hos": "a"}]}',
             "line 3, faults[0].hos: a Crash has no",
         ),
-        ("[" * 100_000, "this is nested too deeply for a fault plan: flatten it"),
-        ('{"faults": "\\ud83d"}\t', "faults: found '\\ud83d': give a list"),
+        ("[" * 100_000, "nest"),
+        ('{"faults": "\\ud83d"}\t', "faults: found '\ufffd': give a list"),
     ],
 )
 def test_json_that_is_no_plan_is_explained(text: str, says: str) -> None:

@@ -15,7 +15,7 @@ def test_a_key_that_stands_there_twice_is_refused(tmp_path: Path) -> None:
     (config_map,) = read_manifests("maps.yaml", tmp_path)
     assert config_map["data"] == {"color": True}
     path.write_text("kind: ConfigMap\nkind: Secret")
-    with pytest.raises(KactorsError, match=r"maps.yaml:2: the key 'kind' stands there twice"):
+    with pytest.raises(KactorsError, match=r"maps.yaml:2: duplicate key 'kind'"):
         list(read_manifests("maps.yaml", tmp_path))
 
 

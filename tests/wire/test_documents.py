@@ -103,13 +103,13 @@ def test_merged_keys_count_in_the_order_in_which_they_stand() -> None:
 @pytest.mark.parametrize(
     ("text", "problem", "line"),
     [
-        ("a: 1\nb: 1\na: 2", "the key 'a' stands there twice", 3),
-        ('{"a": 1, "a": 2}', "the key 'a' stands there twice", 1),
+        ("a: 1\nb: 1\na: 2", "duplicate key 'a'", 3),
+        ('{"a": 1, "a": 2}', "duplicate key 'a'", 1),
         (b"a: 1\nb: \xff", "save it as UTF-8", 2),
         ("a: .inf", "not a number that JSON supports", 1),
         ('{"a": 1e999}', "a number is too large", 1),
         ('{"a": [1,\n', "the text ends too early, it may have been cut off", 2),
-        ('{"a": 1,\n"b": 1,\n"a": 2}', "the key 'a' stands there twice", 3),
+        ('{"a": 1,\n"b": 1,\n"a": 2}', "duplicate key 'a'", 3),
         ("a: 1\nb:\n\tc: 1", "a tab indents this line", 3),
         ("a: 1\nb: {drain: @pod:app=web}", "quote a value that begins with '@'", 2),
         ("a: 1\nb: x\x00", "the control character U\\+0000", 2),

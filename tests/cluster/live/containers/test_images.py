@@ -48,7 +48,7 @@ def test_a_changed_file_counts_at_once(tmp_path: Path) -> None:
         ("images: {web: {port: '80'}}", "from 1 to 65535"),
         ("images: {web: {environment: [A]}}", "a table of variables"),
         ("images: {", "cannot read"),
-        ("images:\n  web: {command: [a]}\n  web: {command: [b]}", "'web' stands there twice"),
+        ("images:\n  web: {command: [a]}\n  web: {command: [b]}", "duplicate key 'web'"),
     ],
 )
 def test_a_malformed_file_is_refused(tmp_path: Path, text: str, complaint: str) -> None:

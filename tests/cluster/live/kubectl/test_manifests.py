@@ -94,7 +94,7 @@ def test_values_are_those_of_json(tmp_path: Path) -> None:
             r':1: there is no kind "Nothing" in version "v1"',
         ),
         ("apiVersion: v1\nkind: Pod\n", r":1: an object needs .*: add metadata\.name"),
-        ("apiVersion: v1\nkind: Pod\nkind: Pod\n", r":3: the key 'kind' stands there twice"),
+        ("apiVersion: v1\nkind: Pod\nkind: Pod\n", r":3: duplicate key 'kind'"),
         ("a: {b: 1\n", r"file\.yaml:2: this is not valid YAML: .*expected ',' or '}'"),
         ("? [a]\n: 1\n", r":1: a key is text: quote it"),
         ("a: \x00\n", r"file\.yaml:1: .* control character U\+0000"),
