@@ -353,9 +353,9 @@ def scheduler(
 
     Exit status:
       0  all workloads were measured, and their results are valid
-      1  a check of the results failed, or the measurement was interrupted
+      1  a check of the results failed
       2  usage error, or an invalid file
-      3  inconclusive: --max-time ended the measurement, or no pod was scheduled
+      3  inconclusive: Ctrl-C or --max-time ended the measurement, or no pod was scheduled
     """
     from kactors.bench.command.external import remove_leftovers
     from kactors.bench.command.session import Session
@@ -388,8 +388,7 @@ def scheduler(
     except BenchError as problem:
         raise click.UsageError(printable(str(problem)), context) from None
     if judgement is not None:
-        # Scripts rely on the documented status 1 after an interrupt.
-        context.exit(1 if runner.interrupted else judgement.exit_status)
+        context.exit(judgement.exit_status)
 
 
 def _check_combination(options: BenchOptions, *, replays: bool) -> None:

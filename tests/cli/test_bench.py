@@ -157,7 +157,7 @@ def test_a_check_that_objects_ends_with_1(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 def test_ctrl_c_leaves_what_is_known_so_far(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The pods that were counted until then are in the JSON; the command ends with 1."""
+    """The pods that were counted until then are in the JSON; the command ends with 3."""
 
     def interrupted(record: WorkloadRecord, *_: object, **__: object) -> list[str]:
         record.throughput = Throughput(0)
@@ -168,7 +168,7 @@ def test_ctrl_c_leaves_what_is_known_so_far(monkeypatch: pytest.MonkeyPatch) -> 
 
     result = run("--nodes", "5", "--pods", "8", "--json", "-")
 
-    assert result.exit_code == 1
+    assert result.exit_code == 3
     assert "Interrupted" in result.stderr
     assert json.loads(result.stdout)["dataItems"][0]["data"]["Average"] == 2
 
@@ -179,7 +179,7 @@ def test_the_page_of_an_interrupted_run_says_so(monkeypatch: pytest.MonkeyPatch)
 
     monkeypatch.setattr("kactors.bench.run.run_workload", interrupted)
 
-    assert "○ incomplete" in run("--report=-").stdout
+    assert "○ inconclusive" in run("--report=-").stdout
 
 
 def test_json_on_standard_output_does_not_hide_the_comparison(tmp_path: Path) -> None:

@@ -107,7 +107,7 @@ def test_an_interrupt_keeps_the_results(monkeypatch):
 
     result = run(*ON_NODES, "--policy=bin-packing", "--policy=default", "--json=r.json")
 
-    assert result.exit_code == 1
+    assert result.exit_code == 3
     assert "default (interrupted)" in result.stdout
     policies = json.loads(Path("r.json").read_text())["policies"]
     assert [(one["complete"], one["pods"]["finished"]) for one in policies] == [

@@ -49,7 +49,7 @@ def judged(*arguments: str) -> tuple[int, list[str]]:
 @pytest.mark.slow
 @both
 @pytest.mark.parametrize(
-    ("ending", "status"), [("KeyboardInterrupt", 1), ("TimeUp", 3), ("KeyError", 1)]
+    ("ending", "status"), [("KeyboardInterrupt", 3), ("TimeUp", 3), ("KeyError", 1)]
 )
 @pytest.mark.reports("measurement-finished")
 def test_an_incomplete_result_keeps_its_baseline(work, ending, status):

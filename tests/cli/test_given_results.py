@@ -68,7 +68,7 @@ def test_verify_prefers_the_given_seed_to_that_of_the_file(given, line, option, 
     ("difference", "complete", "same", "remark"),
     [
         (None, True, True, "comparing"),
-        (None, False, None, "Interrupted"),
+        (None, False, None, "INCONCLUSIVE: it was interrupted"),
         ("event 3", False, False, "events 2 and 5"),
     ],
 )
@@ -105,7 +105,7 @@ def test_a_comparison_that_is_cut_off_has_no_run(given):
 
     result = kactors(COMPARE)
 
-    assert (result.exit_code, result.stdout) == (1, "")
+    assert (result.exit_code, result.stdout) == (3, "")
     assert (
         "INCONCLUSIVE: no run finished within the time limit: raise --max-time (in "
         "pytest, --kactors-max-time)"
@@ -124,7 +124,7 @@ def test_a_comparison_ends_at_its_next_second_when_the_time_is_over(given, monke
     assert json.loads(result.stdout)["inconclusive"] == (
         "the time limit ended it: raise --max-time (in pytest, --kactors-max-time)"
     )
-    assert (result.exit_code, "Interrupted" in result.stderr) == (1, False)
+    assert (result.exit_code, "Interrupted" in result.stderr) == (3, False)
 
 
 @pytest.mark.parametrize(("option", "length"), [("", 3), ("--log-stderr", 10)])

@@ -122,10 +122,10 @@ def test_the_markdown_is_a_table(tmp_path: Path) -> None:
 
 
 def test_a_worker_that_is_killed_is_reported() -> None:
-    """The campaign goes on without that try; it is not complete, so it exits with 1."""
+    """The campaign goes on without that try; it is not complete, so it exits with 3."""
     result = run(*TOYS, "--only", "toy-victim", "--only", "toy-second", "--tries", "1")
 
-    assert result.exit_code == 1
+    assert result.exit_code == 3
     assert "the worker on toy-victim, seed 0, was killed by SIGKILL" in result.stderr
     assert "1 of 2 mutants found" in result.stdout
 
@@ -147,7 +147,7 @@ def test_an_interrupt_shows_what_is_known(tmp_path: Path) -> None:
 
     done = subprocess.run([*command, *only], cwd=ROOT, capture_output=True, text=True, check=False)
 
-    assert done.returncode == 1, done.stderr
+    assert done.returncode == 3, done.stderr
     assert "Interrupted: the result below" in done.stderr
     assert "Traceback" not in done.stderr
     assert "1 of 2 mutants found" in done.stdout

@@ -107,20 +107,22 @@ def test_ctrl_c_ends_a_run_with_a_result(folder: Path) -> None:
     (folder / "tiny.py").write_text(text.replace("after=5", "after=2"))
     done = call("run", folder / "tiny.py", "--json", folder / "out.json", "--report", "out.html")
     assert done.exit_code == 3
-    assert "tiny, seed 0: INTERRUPTED" in done.stdout
+    assert "tiny, seed 0: INCONCLUSIVE: it was interrupted" in done.stdout
     assert "not judged  up again" in done.stdout
-    assert read(folder / "out.json")["verdict"] == "interrupted"
+    result = read(folder / "out.json")
+    assert (result["verdict"], result["complete"]) == ("inconclusive", False)
     assert "</html>" in Path("out.html").read_text(encoding="utf-8")
     assert not Path("replays").exists()
 
 
 @pytest.mark.slow
-def test_only_the_json_verdict_calls_a_run_at_its_time_limit_interrupted(folder, monkeypatch):
+def test_a_run_at_its_time_limit_is_incomplete_and_not_called_interrupted(folder, monkeypatch):
     monkeypatch.setattr("kactors.search.limits.Limits.is_late", lambda _: True)
 
     done = call("run", folder / "tiny.py", "--json=out.json", "--report=out.html")
 
-    assert (done.exit_code, read(Path("out.json"))["verdict"]) == (3, "interrupted")
+    result = read(Path("out.json"))
+    assert (done.exit_code, result["verdict"], result["complete"]) == (3, "inconclusive", False)
     assert "tiny, seed 0: INCONCLUSIVE: the time limit ended it" in done.stdout
     assert "interrupted" not in done.output.lower() + Path("out.html").read_text(encoding="utf-8")
 

@@ -15,7 +15,7 @@ from kactors.search.limits import TimeUp
     ("difference", "complete", "verdict", "status"),
     [
         (None, True, "held", 0),
-        (None, False, "inconclusive", 1),
+        (None, False, "inconclusive", 3),
         pytest.param(
             "event 3 differs", False, "violated", 1, marks=pytest.mark.reports("runs-differ")
         ),

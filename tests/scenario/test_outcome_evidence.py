@@ -47,7 +47,7 @@ def test_only_a_run_that_nothing_has_disturbed_is_inconclusive(facts, verdict):
     [
         ("goal-violated:shop:up", "violated", ["jobs"]),
         ("invariant-violated:shop:jobs:too-early", "violated", ["goal"]),
-        ("*", "interrupted", []),
+        ("*", "inconclusive", []),
     ],
 )
 def test_only_a_new_violation_outweighs_an_interrupt(accepted, verdict, new):

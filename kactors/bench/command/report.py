@@ -67,13 +67,12 @@ def draw_report(results: Sequence[Rounds], earlier: Earlier, judgement: Judgemen
 
 def verdict_parts(title: str, facts: str, judgement: Judgement) -> dict[str, str]:
     """Return the header of a page, in which ``facts`` is markup, and its list of failures."""
-    verdict, look = {
-        "held": ("✓ all results are valid", "good"),
-        "inconclusive": ("○ incomplete", "unsure"),
-        "violated": ("✗ invalid results", "bad"),
+    mark, look = {
+        "held": ("✓", "good"),
+        "inconclusive": ("○", "unsure"),
+        "violated": ("✗", "bad"),
     }[judgement.verdict]
-    if {finding.code for finding in judgement.findings} == {"regression"}:
-        verdict = "✗ regression"
+    verdict = f"{mark} {judgement.verdict}"
     if warnings := "".join(tag("li", escape(line.strip())) for line in judgement.warning_lines()):
         facts += tag("ul", warnings, class_="warnings")
     head = tag("h1", f"{tag('span', verdict, class_='verdict')} {escape(title)}")

@@ -11,7 +11,7 @@ import click
 from kactors.cli.common.detail import detail_option
 from kactors.cli.common.options import markdown_option
 from kactors.cli.common.planted_bugs import corpus_option, hunt_bugs, only_option
-from kactors.cli.common.scenarios import VIOLATED, broken_files_end
+from kactors.cli.common.scenarios import broken_files_end
 from kactors.cli.common.searching import (
     Search,
     check_seeds,
@@ -62,8 +62,9 @@ def corpus(
 
     Exit status:
       0  all bugs were revealed
-      1  a bug was not revealed, or the campaign was interrupted
+      1  a bug was not revealed
       2  usage error, or a bug that does not fit the code
+      3  inconclusive: runs are missing, or the campaign was interrupted
     """
     from kactors.faults.names import choose_faults
     from kactors.operators import PATTERNS
@@ -81,7 +82,7 @@ def corpus(
     with broken_files_end(context):
         chosen = chosen_bugs(package, only)
         check_all(chosen)
-        all_caught = hunt_bugs(
+        status = hunt_bugs(
             corpus_hunt(package, len(chosen), search.files),
             search,
             partial(catch_bug, perturb=perturb_planted, detail=detail, limits=limits),
@@ -89,4 +90,4 @@ def corpus(
             markdown,
             options="" if (detail, limits) == (None, Limits()) else f"{detail} {limits}",
         )
-    context.exit(0 if all_caught else VIOLATED)
+    context.exit(status)

@@ -12,7 +12,7 @@ from kactors.cli.common.detail import at_detail, detail_options
 from kactors.cli.common.frame import with_verdict
 from kactors.cli.common.options import json_option, replay_seed_option
 from kactors.cli.common.output import echo, echo_notices
-from kactors.cli.common.scenarios import VIOLATED, ScenarioFile, broken_files_end, images_option
+from kactors.cli.common.scenarios import ScenarioFile, broken_files_end, images_option
 from kactors.cli.common.shared_options import max_time_option, replays_option
 from kactors.console.safe_output import is_stdout, write_json
 from kactors.evidence.notice import Notice
@@ -66,9 +66,9 @@ def verify(
 
     Exit status:
       0  all runs were the same
-      1  runs differ, or the command was interrupted
+      1  runs differ
       2  usage error, or an invalid file
-      3  inconclusive: the time limit came first
+      3  inconclusive: Ctrl-C or --max-time came first
     """
     from kactors.scenario.campaigns.verify import Verification
     from kactors.scenario.campaigns.verify import verify as verify_scenario
@@ -120,8 +120,7 @@ def verify(
     )
     write_json(answer | judgement.as_json(), json_file)
     if not compared:
-        opening = "Interrupted" if interrupted else "INCONCLUSIVE"
-        echo(f"{opening}: no two runs were compared.", err=True)
+        echo(f"{judgement.headline}. No two runs were compared.", err=True)
     elif not is_stdout(json_file):
         echo(difference or f"the same: {verification.events} events, digest {verification.digest}")
         if difference:
@@ -132,4 +131,4 @@ def verify(
                 err=True,
             )
     echo_notices(attrs.evolve(judgement, findings=()))  # this command has no --accept
-    context.exit(VIOLATED if interrupted else judgement.exit_status)
+    context.exit(judgement.exit_status)

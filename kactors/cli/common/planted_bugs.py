@@ -10,6 +10,7 @@ import click
 from kactors.cli.common.output import echo, echo_table, prints_text
 from kactors.cli.common.searching import Search
 from kactors.console.safe_output import is_stdout, write_json, write_text
+from kactors.evidence.verdict import EXIT_STATUS
 
 if TYPE_CHECKING:
     from rich.table import Table
@@ -45,8 +46,8 @@ def hunt_bugs(
     groups: Sequence[Group],
     markdown: IO[str] | None,
     options: str = "",
-) -> bool:
-    """Hunt the bugs and write the results, after each hunt; return whether all were found."""
+) -> int:
+    """Hunt the bugs and write the results, after each hunt; return the exit status."""
     from kactors.search.journal import JournalError
 
     def update_files() -> None:
@@ -73,7 +74,9 @@ def hunt_bugs(
         echo(f"{count} of {bugs.total} {bugs.label}")
     if problem is not None:
         raise problem
-    return complete and count == bugs.total
+    if not complete:
+        return EXIT_STATUS["inconclusive"]
+    return EXIT_STATUS["held" if count == bugs.total else "violated"]
 
 
 def _as_table(bugs: BugHunt[Any, Any]) -> Table:

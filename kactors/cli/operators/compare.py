@@ -13,7 +13,7 @@ from kactors.cli.common.detail import at_detail, detail_option
 from kactors.cli.common.options import json_option, replay_seed_option
 from kactors.cli.common.output import echo, echo_notices
 from kactors.cli.common.progress import StatusLine, say_interrupted
-from kactors.cli.common.scenarios import VIOLATED, ScenarioFile, broken_files_end
+from kactors.cli.common.scenarios import ScenarioFile, broken_files_end
 from kactors.cli.common.searching import search_errors
 from kactors.cli.common.shared_options import accept_options, fault_option, max_time_option
 from kactors.console.safe_output import is_stdout, write_json
@@ -86,8 +86,9 @@ def compare(
 
     Exit status:
       0  the final states are the same
-      1  they differ, or Ctrl-C or --max-time ended the command
+      1  they differ
       2  usage error, an invalid file, or a program that cannot replace the component
+      3  inconclusive: Ctrl-C or --max-time ended the command
     """
     from kactors.cluster.errors import ClusterError
     from kactors.programs.errors import ProgramError
@@ -152,7 +153,7 @@ def compare(
     if not is_stdout(json_file):
         echo("\n".join(comparison_lines(comparison, out_of_time=out_of_time)))
     echo_notices(judgement)
-    context.exit(0 if judgement.verdict == "held" else VIOLATED)
+    context.exit(judgement.exit_status)
 
 
 @contextmanager
@@ -166,4 +167,4 @@ def _in_time(limits: Limits, json_file: IO[str] | None) -> Iterator[None]:
         write_json({"alike": None, **judgement.as_json()}, json_file)
         echo(judgement.headline, err=True)
         echo_notices(judgement)
-        raise click.exceptions.Exit(VIOLATED) from None
+        raise click.exceptions.Exit(judgement.exit_status) from None

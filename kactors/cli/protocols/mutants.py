@@ -61,8 +61,9 @@ def mutants(
 
     Exit status:
       0  all bugs were found
-      1  a bug was not found, or the campaign was interrupted
+      1  a bug was not found
       2  usage error, or a bug that does not fit the code
+      3  inconclusive: runs are missing, or the campaign was interrupted
     """
     from kactors.search.planted_bugs import check_all
     from kactors.search.runner import Group
@@ -89,4 +90,4 @@ def mutants(
         for mutant in chosen
     ]
     bugs = mutant_hunt(package, chosen, search.files)
-    context.exit(0 if hunt_bugs(bugs, search, try_mutant, groups, markdown) else 1)
+    context.exit(hunt_bugs(bugs, search, try_mutant, groups, markdown))

@@ -20,13 +20,13 @@ def comparison_lines(comparison: Comparison, *, out_of_time: bool = False) -> It
     """
     verdict = "alike" if comparison.alike else "DIFFERENT"
     if not comparison.complete:
-        verdict = "INCONCLUSIVE: the time limit ended it" if out_of_time else "INTERRUPTED"
+        reason = "the time limit ended it" if out_of_time else "it was interrupted"
+        verdict = f"INCONCLUSIVE: {reason}"
     yield (f"{comparison.scenario}, seed {comparison.seed}: {verdict}")
     for name, outcome in (("built-in", comparison.ours), ("programs", comparison.theirs)):
         if outcome is not None:
             times = f"{outcome.virtual_s:.0f} virtual s in {outcome.wall_s:.1f} s"
-            word = outcome.judgement.verdict if out_of_time else outcome.verdict
-            yield (f"  {name}: {word}, {times}; {outcome.detail_text}")
+            yield (f"  {name}: {outcome.verdict}, {times}; {outcome.detail_text}")
     objects: dict[tuple[str, str, str], list[str]] = {}
     for difference in comparison.differences:
         key = (difference.field, _value_text(difference.ours), _value_text(difference.theirs))

@@ -31,7 +31,7 @@ def draw(outcome: Outcome) -> str:
     """Return the page as self-contained HTML, equal for equal outcomes."""
     axis, stretches, shades = _frame(outcome)
     return PAGE.substitute(
-        title=escape(f"{outcome.scenario.name}, seed {outcome.seed}: {outcome.verdict_text}"),
+        title=escape(f"{outcome.scenario.name}, seed {outcome.seed}: {outcome.verdict}"),
         style=STYLE,
         script=SCRIPT,
         head=_draw_header(outcome),

@@ -44,8 +44,7 @@ _ADVICE = {
 def outcome_lines(outcome: Outcome) -> Iterator[str]:
     """Yield the outcome of a run: the answer, the tables, the findings, and how to repeat it."""
     judgement = outcome.judgement
-    verdict = "INTERRUPTED" if outcome.verdict_text == "interrupted" else judgement.headline
-    yield (f"{outcome.scenario.name}, seed {outcome.seed}: {verdict}")
+    yield (f"{outcome.scenario.name}, seed {outcome.seed}: {judgement.headline}")
     yield from judgement.warning_lines()
     yield (f"  {answer_of(outcome)}")
     if outcome.summary:

@@ -2,13 +2,20 @@
 
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any
 
 import attrs
 
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.notice import Notice
-from kactors.evidence.verdict import Coverage, Evidence, Judgement, fault_took_effect, judge
+from kactors.evidence.verdict import (
+    Coverage,
+    Evidence,
+    Judgement,
+    Verdict,
+    fault_took_effect,
+    judge,
+)
 from kactors.faults.injector import Counts
 from kactors.interpreter import classes
 from kactors.scenario.runner.logs import LogTail, SourceLog
@@ -17,8 +24,6 @@ from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import replay_command
 from kactors.scenario.why.explanation import Explanation
 from kactors.scenario.why.pods import PodFate
-
-Verdict = Literal["held", "violated", "inconclusive", "interrupted"]
 
 
 @classes.frozen
@@ -171,14 +176,8 @@ class Outcome:
 
     @property
     def verdict(self) -> Verdict:
-        """``held``, ``violated`` or ``inconclusive``; ``interrupted`` is a kind of the last."""
-        verdict = self.judgement.verdict
-        return "interrupted" if self.interrupted and verdict != "violated" else verdict
-
-    @property
-    def verdict_text(self) -> str:
-        """The verdict for people, for whom only Ctrl-C interrupts a run."""
-        return self.judgement.verdict if self.out_of_time else self.verdict
+        """``held``, ``violated`` or ``inconclusive``."""
+        return self.judgement.verdict
 
     def finding_of(self, violation: Violation) -> Notice:
         """Return a violation of this run with the id by which it can be accepted."""
@@ -248,7 +247,7 @@ class Outcome:
             "about": self.summary,
             "seed": self.seed,
             **self.judgement.as_json(),
-            "verdict": self.verdict,
+            "complete": not self.interrupted,
             "violations": [
                 one.as_json() | {"id": self.finding_of(one).id, "code": one.finding.code}
                 for one in self.violations

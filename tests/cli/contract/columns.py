@@ -132,14 +132,6 @@ WITHOUT_COLUMN = {
 
 # The cells that deviate. Each is tested for what it does instead.
 
-#: Their released status after an interrupt is 1, and scripts may rely on it.
-INTERRUPTED_WITH_1 = ("bench", "trace", "verify", "compare")
-#: Its released status at ``--max-time`` is that of an interrupt.
-OUT_OF_TIME_WITH_1 = ("compare",)
-#: The released key ``verdict`` of ``check`` has the words of the checker.
-WORDS_OF_CHECK = {"held": "linearizable", "violated": "not linearizable", "inconclusive": "unknown"}
-#: The released ``verdict`` of a single run of a scenario is "interrupted" after a signal.
-SAY_INTERRUPTED = ("run", "replay")
 #: The bug ends every run, so that evidence is missing even if the finding is accepted.
 INCONCLUSIVE_IF_ACCEPTED = ("bench",)
 #: It repeats one run that has ended before, so it has no ``--max-time``.

@@ -15,13 +15,9 @@ from kactors.cli.main import main
 from tests.cli.contract.columns import (
     COLUMNS,
     INCONCLUSIVE_IF_ACCEPTED,
-    INTERRUPTED_WITH_1,
-    OUT_OF_TIME_WITH_1,
-    SAY_INTERRUPTED,
     WITHOUT_ACCEPT,
     WITHOUT_COLUMN,
     WITHOUT_TIME_LIMIT,
-    WORDS_OF_CHECK,
     Column,
 )
 from tests.cli.contract.project import PYTEST_OPTIONS, Ended, execute, refused_in, run_in
@@ -60,16 +56,27 @@ def columns(trait="", but=()):
     return pytest.mark.parametrize("column", chosen, ids=lambda column: column.name)
 
 
+def verdicts_in(part: object) -> Iterator[str]:
+    """Yield the verdicts of a command and of its parts, such as the two runs of a comparison."""
+    if isinstance(part, dict):
+        if "verdict" in part:
+            yield part["verdict"]
+        # The ranking of policies compares figures, and tests nothing.
+        part = [value for key, value in part.items() if key != "ranking"]
+    if isinstance(part, list):
+        for item in part:
+            yield from verdicts_in(item)
+
+
 def expect_results(column: Column, ended: Ended, document: str, verdict: str) -> None:
     """Assert that the JSON is one document, and that it and the JUnit file have a verdict."""
     if has_option(column, "--json"):
         assert document, ended.err
         result = json.loads(document)
         if "verdict" in column.traits:
-            assert result["verdict"] == (
-                WORDS_OF_CHECK[verdict] if column.name == "check" else verdict
-            )
+            assert result["verdict"] == verdict
             assert result.keys() >= {"inconclusive", "warnings", "notices", "evidence"}
+            assert set(verdicts_in(result)) <= {"held", "violated", "inconclusive"}
     if has_option(column, "--junit"):
         assert ended.junit_is_red == (verdict != "held")
 
@@ -197,9 +204,8 @@ def test_an_interrupt_is_inconclusive_and_leaves_results(tmp_path, column, stop)
 
     ended = run_in(tmp_path, column, options, at_work=at_work, long=True, stop=stop)
 
-    ended.expect(1 if column.name in INTERRUPTED_WITH_1 else 3)
-    verdict = "interrupted" if column.name in SAY_INTERRUPTED else "inconclusive"
-    expect_results(column, ended, ended.out, verdict)
+    ended.expect(3)
+    expect_results(column, ended, ended.out, "inconclusive")
 
 
 @columns("loads", but=[column.name for column in COLUMNS if "verdict" not in column.traits])
@@ -222,5 +228,5 @@ def test_a_time_limit_before_the_first_run_is_inconclusive(tmp_path, column):
 
     ended = run_in(tmp_path, column, options, long=True, **hang)
 
-    ended.expect(1 if column.name in OUT_OF_TIME_WITH_1 else 3)
+    ended.expect(3)
     expect_results(column, ended, ended.out, "inconclusive")

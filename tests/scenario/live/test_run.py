@@ -144,7 +144,7 @@ def test_a_scenario_has_its_verdict_and_its_timeline_in_real_time(
     assert outcome.as_json()["verdict"] == "violated"
     show(attrs.evolve(outcome, violations=(), interrupted=True))
     shown = capsys.readouterr().out
-    assert "INTERRUPTED" in shown
+    assert "INCONCLUSIVE: it was interrupted" in shown
     assert "s in real time" in shown
     assert "virtual" not in shown + draw(outcome) + "".join(said)
 
