@@ -16,7 +16,6 @@ import attrs
 from kactors.console.safe_output import replace_file
 from kactors.console.terminal_text import shell_command
 from kactors.errors import KactorsError
-from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource
@@ -145,11 +144,9 @@ class _InPytest(Subject[Any, PytestOutcome]):
 
     def finding(self, outcome: PytestOutcome) -> Notice:
         """Return the finding that pytest has reported, so that one id works in both."""
-        # Earlier versions have advised this id, which only `kactors replay` knows.
-        earlier = super().finding(outcome)
-        if Acceptance.of(self._accepted).accepts(earlier):
-            return earlier
-        return outcome.violation if isinstance(outcome.violation, Notice) else earlier
+        if isinstance(outcome.violation, Notice):
+            return outcome.violation
+        return super().finding(outcome)
 
 
 def _verdicts_in(junit: Path) -> list[dict[str, Any]]:

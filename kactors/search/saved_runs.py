@@ -84,7 +84,8 @@ def replay_saved(
     if campaign.new_failures and earlier and not subject.has_failure(outcome, str(earlier)):
         text = (
             f"this failure differs from the saved one, which was: {earlier}. "
-            "If the code has changed, the saved failure may be fixed: look at the new one"
+            "If your code has changed, the saved failure may be fixed: look at the new one. "
+            "Another version of kactors may also describe the same failure differently"
         )
         warnings.append(Notice("other-failure", text))
     explanation = Explanation("\n".join(campaign.findings))

@@ -34,6 +34,6 @@ def refined(signature: str, detail: str) -> str:
     return f"{signature}: {detail}" if detail else signature
 
 
-def is_covered_by(signature: str, saved: str) -> bool:
-    """Return whether a signature is a saved one, which an earlier release wrote in fewer parts."""
-    return signature == saved or signature.startswith(f"{saved}: ")
+def is_covered_by(signature: str, general: str) -> bool:
+    """Return whether a signature is another one, or is that one with further parts."""
+    return signature == general or signature.startswith(f"{general}: ")

@@ -32,7 +32,6 @@ from kactors.evidence.notice import Notice, as_finding, without_details
 from kactors.interpreter import classes
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.delta_debugging import Search
-from kactors.search.signatures import is_covered_by
 
 ScheduleT = TypeVar("ScheduleT", bound=Hashable)
 
@@ -159,8 +158,7 @@ class Subject[ScheduleT: Hashable, OutcomeT: SubjectOutcome](ABC):
 
     def has_failure(self, outcome: OutcomeT, saved: str) -> bool:
         """Return whether a run has the failure whose signature a replay file holds."""
-        signatures = (str(self.signature(outcome)), *self.further_violations(outcome))
-        return any(is_covered_by(signature, saved) for signature in signatures)
+        return saved in {str(self.signature(outcome)), *self.further_violations(outcome)}
 
     def faults(self, schedule: ScheduleT) -> int:
         """Return the number of faults in a schedule."""

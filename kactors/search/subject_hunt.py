@@ -1,7 +1,7 @@
 """Hunts in any subject: schedules are run, and one with each failure is saved and shrunk."""
 
 import sys
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -23,7 +23,7 @@ from kactors.search.overruns import in_time
 from kactors.search.replay_file import SavedFailure, SubjectSource, source_text
 from kactors.search.run_summary import Run, fault_evidence, run_of, run_schedules
 from kactors.search.runner import Group, Runner
-from kactors.search.subject import Subject, findings_of, shrink_schedule
+from kactors.search.subject import Subject, shrink_schedule
 
 _NOT_SHRUNK: Final = "the schedule below is not fully shrunk."
 #: The number of schedules of a hunt that only its time limits.
@@ -259,15 +259,6 @@ def _label(number: int) -> str:
     return f"check_{-number}" if number < 0 else str(number)
 
 
-def rules_for(passed_over: Sequence[Notice], violations: Iterable[Notice]) -> list[Rule]:
-    """Return rules that accept the findings that runs have passed over, and no other violation.
-
-    A run may accept a finding by its text, and fail at another one with the same id.
-    """
-    failed = {violation.id for violation in violations if violation not in passed_over}
-    return [Rule(known) for known in sorted({finding.id for finding in passed_over} - failed)]
-
-
 def run_alone(
     subject: Subject[Any, Any],
     schedule: Any,
@@ -283,7 +274,7 @@ def run_alone(
         outcome = subject.run(schedule)
     run = run_of(subject, number, outcome, injectors)
     # The schedule of a replay file also has what its hunt has accepted.
-    acceptance = acceptance.plus(rules_for(run.accepted, findings_of(subject, outcome).values()))
+    acceptance = acceptance.plus(Rule(finding.id) for finding in run.accepted)
     campaign = Campaign(unit="schedule", acceptance=acceptance)
     campaign.add(run.until_it_fails(acceptance))
     return campaign, outcome

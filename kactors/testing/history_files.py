@@ -254,7 +254,7 @@ def _early_answer(
     )
     verdict = Verdict.NOT_LINEARIZABLE if findings else Verdict.UNKNOWN
     text = "\n".join((f"{verdict}: {cause} while the history {stage}{place}", *findings))
-    body = {"verdict": str(verdict), "operations": count}
+    body = {"answer": str(verdict), "operations": count}
     return Answer(body, text, findings=findings, is_decided=False, has_answers=bool(findings))
 
 
@@ -271,7 +271,7 @@ def _isolation_answer(history: AnyHistory, level: str, began: float, *, all_leve
     holds = answer.holds(level)
     verdict = ("" if holds else "not ") + level if answer.committed else str(Verdict.UNKNOWN)
     body = {
-        "verdict": verdict,
+        "answer": verdict,
         "strongest": answer.strongest or None,
         "transactions": answer.transactions,
         "committed": answer.committed,
@@ -307,7 +307,7 @@ def outcome_json(outcome: Check, wall_s: float) -> dict[str, Json]:
     """Return the JSON object of ``--json``, documented in ``docs/reference/json.md``."""
     failure = outcome.failure
     return {
-        "verdict": str(outcome.verdict),
+        "answer": str(outcome.verdict),
         "operations": outcome.operations,
         "wall_s": round(wall_s, 6),
         "steps": outcome.steps,

@@ -88,7 +88,7 @@ def test_the_json_says_all_that_the_text_says(tmp_path: Path) -> None:
 
     found = json.loads(file.read_text())
     assert result.exit_code == 1
-    assert found["verdict"] == "not linearizable"
+    assert (found["verdict"], found["answer"]) == ("violated", "not linearizable")
     assert (found["operations"], found["parts"], found["undecided"]) == (3, 1, 0)
     assert found["wall_s"] > 0
     failure = found["failure"]
@@ -109,9 +109,9 @@ def test_json_on_standard_output_is_all_that_is_there(tmp_path: Path) -> None:
     held = json.loads(run(tmp_path, text(GOOD), "--json", "-").output)
     broken = json.loads(run(tmp_path, text(BAD), "--json", "-").output)
 
-    assert held["verdict"] == "linearizable"
+    assert (held["verdict"], held["answer"]) == ("held", "linearizable")
     assert held["failure"] is None
-    assert broken["verdict"] == "not linearizable"
+    assert broken["answer"] == "not linearizable"
 
 
 def test_the_report_is_a_page(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kactors.scenario.loader import load
-from kactors.testing.raft import Fault, Kind, PropertyBroken, Schedule, survives
+from kactors.testing.raft import Kind, PropertyBroken, RaftFault, Schedule, survives
 from tests.guides.programs import ROOT
 from tests.testing.installed_servers import needs_servers
 from tests.testing.sweeps.test_sweep import called_with
@@ -26,7 +26,7 @@ def test_a_member_of_pysyncobj_forgets_its_term(monkeypatch: pytest.MonkeyPatch)
     from raft_library import Raft
 
     smallest = Schedule(
-        faults=(Fault(kind=Kind.BOUNCE, after_ms=1300),),
+        faults=(RaftFault(kind=Kind.BOUNCE, after_ms=1300),),
         warm_up_ms=600,
         wind_down_ms=1720,
         seed=3181621497,

@@ -8,7 +8,7 @@ import pytest
 
 from kactors.testing.mutants import Edit, edited
 from kactors.testing.mutants.corpus import load_corpus
-from kactors.testing.raft import AIMED, Fault, Kind, Knobs, Schedule, Target, hunt, survives
+from kactors.testing.raft import AIMED, Kind, Knobs, RaftFault, Schedule, Target, hunt, survives
 from kactors.testing.raft.checks.rules import Rule
 from tests.seeds import usually
 
@@ -56,8 +56,8 @@ def test_a_refused_candidate_cannot_keep_the_others_waiting() -> None:
     stubborn = Schedule(
         knobs=Knobs(members=3, pre_vote=False, check_quorum=False, load_ms=50),
         faults=(
-            Fault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=20_000),
-            Fault(Kind.LONG_BOUNCE, Target.LEADER, after_ms=19_900, span_ms=4000),
+            RaftFault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=20_000),
+            RaftFault(Kind.LONG_BOUNCE, Target.LEADER, after_ms=19_900, span_ms=4000),
         ),
     )
 

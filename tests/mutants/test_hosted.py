@@ -5,7 +5,7 @@ import pytest
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.mutants.grading import hunt_mutant
 from kactors.testing.mutants.mutant import Edit, edited
-from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Scope, Target, hunt, run
+from kactors.testing.raft import Calm, Kind, Knobs, RaftFault, Schedule, Scope, Target, hunt, run
 from kactors.testing.raft.adapters.load import load_implementation
 from tests.mutants.hosted import lots
 from tests.mutants.hosted.subject import SERVER, UncalibratedRaft
@@ -102,7 +102,7 @@ def test_a_change_of_leaders_reveals_a_mistake(mistake):
 
 def test_a_leader_that_repeats_lost_entries_only_with_the_next_write_fails_a_quiet_end():
     server = load_implementation(SERVER)
-    lose = Fault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=200), Fault(Kind.BURST)
+    lose = RaftFault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=200), RaftFault(Kind.BURST)
     schedule = Schedule(Knobs(load_ms=0), lose, Calm.QUIET)
 
     with edited(_NO_RETRIES)():
@@ -125,8 +125,8 @@ def test_a_quiet_end_checks_the_successor_of_a_leader_that_is_about_to_step_down
 
 def test_a_storm_of_datagrams_leaves_a_run_enough_steps_for_its_verdict():
     server = load_implementation(SERVER)
-    fail = Fault(Kind.PROPOSE_AND_ISOLATE, span_ms=3000), Fault(Kind.ISOLATE, after_ms=3000)
-    schedule = server.fit(Schedule(Knobs(load_ms=0), (*fail, Fault(Kind.BOUNCE_ALL))))
+    fail = RaftFault(Kind.PROPOSE_AND_ISOLATE, span_ms=3000), RaftFault(Kind.ISOLATE, after_ms=3000)
+    schedule = server.fit(Schedule(Knobs(load_ms=0), (*fail, RaftFault(Kind.BOUNCE_ALL))))
 
     with load_corpus("tests.mutants.hosted.working").named("probe-stays-where-it-is").apply():
         outcome = run(schedule, server)

@@ -4,7 +4,7 @@ import pytest
 
 from kactors.checking.raft_violations import Invariant
 from kactors.testing.mutants.corpus import load_corpus
-from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, run
+from kactors.testing.raft import Kind, Knobs, RaftFault, Schedule, Target, run
 
 CORPUS = load_corpus("tests.mutants")
 #: Counts out the last member, here the learner.
@@ -16,13 +16,13 @@ def lost_disk(inflight: int) -> Schedule:
     return Schedule(
         knobs=Knobs(latency_ms=50, inflight=inflight, load_ms=0, in_order=True),
         faults=(
-            Fault(Kind.CHANGE),
-            Fault(Kind.STALLED_DISK, Target.ANY, after_ms=2000, span_ms=1600, pick=1),
-            Fault(Kind.STALLED_DISK, Target.ANY, span_ms=1600, pick=2),
-            Fault(Kind.BURST, pick=3),
-            Fault(Kind.LOSE_DISK, Target.ANY, after_ms=1000, span_ms=1, pick=LEARNER),
-            Fault(Kind.DEAF, Target.ANY, after_ms=900, span_ms=1000, pick=LEARNER),
-            Fault(Kind.REPLAY, Target.MOST_BEHIND, after_ms=900, pick=25),
+            RaftFault(Kind.CHANGE),
+            RaftFault(Kind.STALLED_DISK, Target.ANY, after_ms=2000, span_ms=1600, pick=1),
+            RaftFault(Kind.STALLED_DISK, Target.ANY, span_ms=1600, pick=2),
+            RaftFault(Kind.BURST, pick=3),
+            RaftFault(Kind.LOSE_DISK, Target.ANY, after_ms=1000, span_ms=1, pick=LEARNER),
+            RaftFault(Kind.DEAF, Target.ANY, after_ms=900, span_ms=1000, pick=LEARNER),
+            RaftFault(Kind.REPLAY, Target.MOST_BEHIND, after_ms=900, pick=25),
         ),
         warm_up_ms=3000,
         wind_down_ms=2000,
@@ -37,12 +37,12 @@ def lost_promotion() -> Schedule:
             members=2, latency_ms=10, inflight=1, load_ms=0, in_order=True, heartbeat_ticks=2
         ),
         faults=(
-            Fault(Kind.CHANGE),
-            Fault(Kind.STALLED_DISK, Target.MOST_BEHIND, after_ms=2000, span_ms=487),
-            Fault(Kind.CHANGE, pick=1),
-            Fault(Kind.BURST, pick=3),
-            Fault(Kind.MUTE, Target.ANY, after_ms=415, span_ms=15, pick=LEARNER),
-            Fault(Kind.LOSE_DISK, Target.ANY, span_ms=1, pick=LEARNER),
+            RaftFault(Kind.CHANGE),
+            RaftFault(Kind.STALLED_DISK, Target.MOST_BEHIND, after_ms=2000, span_ms=487),
+            RaftFault(Kind.CHANGE, pick=1),
+            RaftFault(Kind.BURST, pick=3),
+            RaftFault(Kind.MUTE, Target.ANY, after_ms=415, span_ms=15, pick=LEARNER),
+            RaftFault(Kind.LOSE_DISK, Target.ANY, span_ms=1, pick=LEARNER),
         ),
         seed=176,
     )

@@ -6,7 +6,7 @@ Each holds as the code is, and breaks the promise that is named with the bug pla
 import pytest
 
 from kactors.testing.mutants.corpus import load_corpus
-from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Target, run
+from kactors.testing.raft import Calm, Kind, Knobs, RaftFault, Schedule, Target, run
 
 pytestmark = pytest.mark.slow
 
@@ -15,9 +15,9 @@ CORPUS = load_corpus("tests.mutants")
 READ_AFTER_TRANSFER = Schedule(
     knobs=Knobs(lease_reads=True),
     faults=(
-        Fault(Kind.TRANSFER, after_ms=600),
-        Fault(Kind.ISOLATE, span_ms=6),
-        Fault(Kind.BURST, after_ms=7),
+        RaftFault(Kind.TRANSFER, after_ms=600),
+        RaftFault(Kind.ISOLATE, span_ms=6),
+        RaftFault(Kind.BURST, after_ms=7),
     ),
     calm=Calm.NONE,
     warm_up_ms=750,
@@ -28,10 +28,10 @@ READ_AFTER_TRANSFER = Schedule(
 READ_AFTER_GIVING_UP = Schedule(
     knobs=Knobs(lease_reads=True, latency_ms=50, load_ms=0),
     faults=(
-        Fault(Kind.PAUSE, Target.ANY, after_ms=1000, span_ms=1315, pick=8),
-        Fault(Kind.TRANSFER, Target.ANY, pick=8),
-        Fault(Kind.ISOLATE, after_ms=1300, span_ms=1000),
-        Fault(Kind.BURST, after_ms=700),
+        RaftFault(Kind.PAUSE, Target.ANY, after_ms=1000, span_ms=1315, pick=8),
+        RaftFault(Kind.TRANSFER, Target.ANY, pick=8),
+        RaftFault(Kind.ISOLATE, after_ms=1300, span_ms=1000),
+        RaftFault(Kind.BURST, after_ms=700),
     ),
     calm=Calm.NONE,
     wind_down_ms=0,
@@ -41,8 +41,8 @@ READ_AFTER_GIVING_UP = Schedule(
 LEFT_WITH_A_LEARNER = Schedule(
     knobs=Knobs(check_quorum=False),
     faults=(
-        Fault(Kind.CHANGE),
-        Fault(Kind.ISOLATE_PAIR, after_ms=1066, span_ms=2000, pick=104),
+        RaftFault(Kind.CHANGE),
+        RaftFault(Kind.ISOLATE_PAIR, after_ms=1066, span_ms=2000, pick=104),
     ),
     calm=Calm.NONE,
     warm_up_ms=750,
@@ -50,26 +50,27 @@ LEFT_WITH_A_LEARNER = Schedule(
 )
 #: A learner takes the place of a voter, in a configuration that stays joint.
 JOINT = Schedule(
-    faults=(Fault(Kind.CHANGE, after_ms=1000), Fault(Kind.CHANGE, after_ms=500, pick=21)),
+    faults=(RaftFault(Kind.CHANGE, after_ms=1000), RaftFault(Kind.CHANGE, after_ms=500, pick=21)),
     wind_down_ms=2100,
     seed=7,
 )
 #: An heir opens a term that nobody else hears of.
 UNHEARD_TERM = Schedule(
     faults=(
-        Fault(Kind.MUTE, Target.ANY, after_ms=500, span_ms=3, pick=2),
-        Fault(Kind.TRANSFER, Target.ANY, pick=2),
+        RaftFault(Kind.MUTE, Target.ANY, after_ms=500, span_ms=3, pick=2),
+        RaftFault(Kind.TRANSFER, Target.ANY, pick=2),
     ),
     warm_up_ms=750,
 )
 #: A leader's change is lost with it.
 LOST_CHANGE = Schedule(
-    faults=(Fault(Kind.ISOLATE, after_ms=600, span_ms=1000), Fault(Kind.CHANGE)), warm_up_ms=750
+    faults=(RaftFault(Kind.ISOLATE, after_ms=600, span_ms=1000), RaftFault(Kind.CHANGE)),
+    warm_up_ms=750,
 )
 #: Of three members the leader is gone; one of the others has the longer log, one the newer.
 LOGS_THAT_PART = Schedule(
     knobs=Knobs(load_ms=500),
-    faults=(Fault(Kind.PROPOSE_AND_ISOLATE, span_ms=5000, pick=1),),
+    faults=(RaftFault(Kind.PROPOSE_AND_ISOLATE, span_ms=5000, pick=1),),
     calm=Calm.MAJORITY,
     wind_down_ms=3250,
     seed=2,

@@ -88,10 +88,3 @@ def replay_file(replay, tmp_path):
 
 def test_a_replay_advises_the_id_that_pytest_accepts(replay_file):
     assert list(replay_file().accept_lines()) == ["To accept it as known: --accept down:new"]
-
-
-@pytest.mark.parametrize("earlier", ["violation:test_it.py-test_it-889b50:call", "violation"])
-def test_a_replay_accepts_the_id_of_earlier_versions(replay_file, earlier):
-    judgement = replay_file(earlier)
-
-    assert (judgement.verdict, judgement.warnings) == ("held", ())

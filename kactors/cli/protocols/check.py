@@ -102,7 +102,6 @@ def check(
         raise click.UsageError(f"{history.name}: {reason}", context) from None
     if report is not None and answer.page is not None:
         write_text(answer.page(), report)
-    # The key "verdict" keeps the words of the checker, such as "linearizable".
     write_json(judgement.as_json() | answer.body, json_file)
     if prints_text():
         echo(answer.text)

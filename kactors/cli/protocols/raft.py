@@ -70,18 +70,6 @@ def _sizes(
     )
 
 
-def _known(
-    context: click.Context, parameter: click.Parameter, value: tuple[str, ...]
-) -> tuple[str, ...]:
-    """Return the texts of known failures, if none is empty."""
-    from kactors.testing.raft.schedules.schedule import known_texts
-
-    try:
-        return known_texts(value)
-    except ValueError as problem:
-        raise click.BadParameter(str(problem), context, parameter) from None
-
-
 implementation_option: Final = click.option(
     "--implementation",
     callback=_with_fixed_hashes,
@@ -101,14 +89,6 @@ only_option: Final = click.option(
     type=click.Choice(["safety"]),
     help="Check only safety, and not that the cluster recovers after the faults.  [default: both]",
 )
-known_option: Final = click.option(
-    "--known",
-    metavar="TEXT",
-    multiple=True,
-    callback=_known,
-    help="Accept failures as --accept does, if TEXT is a part of the violated rule, or of the "
-    "name, message or place of the exception. May be repeated.",
-)
 spec_option: Final = click.option(
     "--spec",
     "specification",
@@ -127,7 +107,6 @@ def raft() -> None:
 @implementation_option
 @members_option
 @only_option
-@known_option
 @spec_option
 @search_options(2000)
 @shrink_option()
@@ -138,7 +117,6 @@ def hunt_command(
     implementation: str,
     members: tuple[int, ...],
     only: str | None,
-    known: tuple[str, ...],
     search: Search,
     *,
     specification: bool,
@@ -176,9 +154,7 @@ def hunt_command(
 
     runner, runs = search.runner, search.runs_wanted
     with runner.enforced():
-        scope = _scope(
-            implementation, members, only, search.faults, specification, known, aimed=True
-        )
+        scope = _scope(implementation, members, only, search.faults, specification, aimed=True)
     scope = attrs.evolve(scope, accepted=[rule.value for rule in search.acceptance.rules])
     source = RaftSource(implementation, scope, search.replays)
     began_s = cpu_s()
@@ -216,7 +192,7 @@ def hunt_command(
         by_number = source.command_of(search.seed, failed.number)
         shown = body | {"replay": failed.command or by_number}
         text = hunt_report.as_text(shown, explanation, judgement) + failures_text(campaign)
-        body["replay"] = by_number  # as released: programs take the schedule's number from it
+        body["replay"] = by_number  # the key `file` has the shrunk one
     search.write(campaign, body, text, judgement)
     context.exit(judgement.exit_status)
 
@@ -227,7 +203,6 @@ def _scope(
     only: str | None,
     faults: tuple[str, ...],
     specification: bool,
-    known: tuple[str, ...],
     *,
     aimed: bool,
 ) -> Scope:
@@ -247,7 +222,7 @@ def _scope(
     if hasattr(tested, "summary"):
         echo(tested.summary, err=True)
     kinds = kinds_named(faults, tested)
-    return Scope(members, only == "safety", specification, aimed, kinds, known)
+    return Scope(members, only == "safety", specification, aimed, kinds)
 
 
 @raft.command("replay")
@@ -256,7 +231,6 @@ def _scope(
 @implementation_option
 @members_option
 @only_option
-@known_option
 @accept_options
 @spec_option
 @fault_option(default_text="all")
@@ -292,7 +266,6 @@ def replay(
     implementation: str,
     members: tuple[int, ...],
     only: str | None,
-    known: tuple[str, ...],
     faults: tuple[str, ...],
     trace: IO[str] | None,
     acceptance: Acceptance,
@@ -329,7 +302,7 @@ def replay(
     from kactors.testing.raft.subject import RaftSubject
 
     with search_errors():
-        scope = _scope(implementation, members, only, faults, specification, known, aimed=aimed)
+        scope = _scope(implementation, members, only, faults, specification, aimed=aimed)
     scope = attrs.evolve(scope, accepted=[rule.value for rule in acceptance.rules])
     subject = RaftSubject(implementation, scope)
     if check:

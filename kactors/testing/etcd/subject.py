@@ -87,11 +87,6 @@ class StoreSubject(Subject[Schedule, EtcdOutcome]):
         text = f"{outcome.violation}\nThis is a bug in kactors' own etcd: report it with the seed."
         return Notice("etcd-violation", text, check=check, detail=detail)
 
-    def has_failure(self, outcome: EtcdOutcome, saved: str) -> bool:
-        """Also accept the signatures of earlier releases, which had less of the detail."""
-        promise, detail = self.signature(outcome) or ("", "")
-        return saved in {str((promise, part)) for part in (detail, detail.partition(":")[0], "")}
-
 
 def hunt(
     seed: int, numbers: Iterable[int], *, schedule_of: Callable[[int, int], Schedule] = nth_schedule

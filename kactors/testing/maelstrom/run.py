@@ -259,12 +259,6 @@ class ProgramSubject(Subject["Settings", MaelstromOutcome]):
         """Return the problems besides the first."""
         return dict(list(outcome.violations.items())[1:])
 
-    def has_failure(self, outcome: MaelstromOutcome, saved: str) -> bool:
-        """Also accept the signatures of earlier releases, which were the first four words."""
-        words = (outcome.violation or "").replace(":", " :").split()
-        earlier = " ".join(word for word in words[:4] if not any(map(str.isdigit, word)))
-        return saved == earlier or super().has_failure(outcome, saved)
-
 
 def _replace_folder(folder: Path, new: Path) -> None:
     """Put a new folder in the place of another; the earlier one is removed only afterwards."""

@@ -50,8 +50,6 @@ class MaelstromSource(SubjectSource):
         settings = attrs.asdict(schedule, recurse=False)
         # A run empties its folder, so a file, which anyone may have written, must not name one.
         del settings["folder"]
-        if not schedule.accepted:
-            del settings["accepted"]  # so that earlier releases open the file
         settings["command"] = (relative_to_here(schedule.command[0]), *schedule.command[1:])
         return {"settings": settings | {"plan": to_plain(schedule.plan or FaultPlan())}}
 

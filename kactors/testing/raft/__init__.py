@@ -39,7 +39,6 @@ from kactors.testing.raft.run import run as run
 from kactors.testing.raft.schedules.aimed_storm import aimed_storm as aimed_storm
 from kactors.testing.raft.schedules.knobs import Knobs as Knobs
 from kactors.testing.raft.schedules.schedule import Calm as Calm
-from kactors.testing.raft.schedules.schedule import Fault  # noqa: F401 - for printed schedules
 from kactors.testing.raft.schedules.schedule import Kind as Kind
 from kactors.testing.raft.schedules.schedule import Moment as Moment
 from kactors.testing.raft.schedules.schedule import RaftFault as RaftFault

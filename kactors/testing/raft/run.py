@@ -9,6 +9,7 @@ import attrs
 from kactors.checking.operation import Operation
 from kactors.checking.raft_specification import Specification
 from kactors.checking.raft_violations import Violation
+from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.injector import Counts
@@ -20,7 +21,6 @@ from kactors.testing.raft.adapters.protocol import Testable
 from kactors.testing.raft.checks.progress_phase import run_progress_phase
 from kactors.testing.raft.checks.recovery_phase import run_recovery_phase
 from kactors.testing.raft.checks.specification import compared
-from kactors.testing.raft.known import acceptance_of, summary_of
 from kactors.testing.raft.schedules.schedule import Calm, Schedule, Tally
 from kactors.testing.raft.simulation.injector import Injector
 from kactors.testing.raft.simulation.recorder import Recorder
@@ -49,7 +49,7 @@ class RaftOutcome:
         probes: the abstract states that were reached, each with the count 1.
         history: the history of the clients, if requested.
         limits: sentences about what the run could not check.
-        ignored: 1 for each text of `Schedule.known` that has matched a failure.
+        ignored: 1 for the id of each of the ``accepted_findings``.
         unfinished: the reason why the run has ended early; it has then not passed, even without a
             violation. Empty if it has come to its end.
         undecided: the parts of the clients' history that were too hard to check.
@@ -136,7 +136,7 @@ def run(
         observe=observe,
         liveness=liveness,
     ) as world:
-        world.acceptance = acceptance_of(schedule.accepted, schedule.known)
+        world.acceptance = Acceptance.of(schedule.accepted)
         try:
             with suppress(Ignored):
                 _run_chaos_phase(world, schedule)
@@ -150,7 +150,8 @@ def run(
     if schedule.specification and not specification.steps:
         world.warn(Notice("specification-not-compared", _NOT_COMPARED))
     world.count_effects()
-    clients, accepted = world.clients, tuple(map(summary_of, world.accepted.values()))
+    clients = world.clients
+    accepted = tuple(violation.finding for violation in world.accepted.values())
     return RaftOutcome(
         schedule=schedule,
         violation=violation,
@@ -164,7 +165,7 @@ def run(
         history=tuple(clients.history()) if with_history else (),
         probes=world.coverage.states,
         limits=(*world.limits, *history_limits(accepted)),
-        ignored=world.ignored,
+        ignored=dict.fromkeys(world.accepted, 1),
         unfinished=world.unfinished,
         undecided=world.undecided,
         accepted_findings=accepted,

@@ -27,6 +27,7 @@ from kactors.testing.raft.checks.adapter_check import (
     purpose_of,
 )
 from kactors.testing.raft.run import RaftOutcome
+from kactors.testing.raft.saved_schedule import read_schedule
 from kactors.testing.raft.schedules.schedule import Kind, Schedule
 from kactors.testing.raft.subject import EVERYTHING, RaftSubject, Scope
 from kactors.testing.raft.survive import NoViolation, explain
@@ -70,15 +71,9 @@ class RaftSource(SubjectSource):
 
     def fields_of(self, schedule: Schedule) -> dict[str, Any]:
         """Return the name of the implementation, the schedule, and the sizes for shrinking."""
-        plain = cattrs.unstructure(schedule)
-        for name in ("known", "accepted"):
-            if not plain[name]:
-                del plain[name]  # so that earlier releases open the file
-        if schedule.timing == "ideal":
-            del plain["timing"]
         sizes = {"members": self.scope.members} if self.scope.members else {}
         name = Reference.parse(self.implementation).moved(relative_to_here)
-        return {"implementation": name, **sizes, "schedule": plain}
+        return {"implementation": name, **sizes, "schedule": cattrs.unstructure(schedule)}
 
     @classmethod
     def from_saved(cls, saved: SavedFailure, scratch: Path) -> tuple[Self, Schedule]:
@@ -87,9 +82,10 @@ class RaftSource(SubjectSource):
         implementation = saved.other_subject or saved.fields["implementation"]
         implementation = Reference.parse(implementation).moved(saved.locate)
         import_from(saved.directory)
-        load_implementation(implementation)
-        converter = cattrs.Converter(detailed_validation=False, forbid_extra_keys=True)
-        schedule = converter.structure(saved.fields["schedule"], Schedule)
+        subject = RaftSubject(implementation)
+        signature = str(saved.fields.get("signature"))
+        schedule = read_schedule(saved.fields["schedule"], subject, signature)
+        converter = cattrs.Converter(detailed_validation=False)
         scope = Scope(members=converter.structure(saved.fields.get("members", ()), tuple[int, ...]))
         return cls(implementation, scope, saved.path.parent), schedule
 
@@ -205,7 +201,6 @@ class RaftSource(SubjectSource):
             words.append("--aimed")
         if number < 0:
             words.append("--check")
-        words += [f"--known={text}" for text in scope.known]
         words += [f"--accept={value}" for value in scope.accepted]
         if scope.specification:
             words.append("--spec")

@@ -17,11 +17,11 @@ import attrs
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
+from kactors.evidence.acceptance import Acceptance
 from kactors.testing.raft.adapters.load import implementation_of
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Capability, Testable
 from kactors.testing.raft.checks.adapter_check import untested_sizes
-from kactors.testing.raft.known import acceptance_of
 from kactors.testing.raft.run import recover, run_evidence
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Calm, Kind, RaftFault, Schedule, Target, fitted
@@ -44,8 +44,8 @@ class RaftMachine(RuleBasedStateMachine):
     implementation: ClassVar[Testable] = OURS
     #: The cluster sizes; by default all in which the implementation works.
     sizes: ClassVar[tuple[int, ...]] = ()
-    #: Texts of failures to ignore; see `Schedule.known`.
-    known: ClassVar[Sequence[str]] = ()
+    #: The ids of accepted findings and warnings, as for ``--accept``.
+    accepted: ClassVar[Sequence[str]] = ()
 
     def __init__(self) -> None:
         super().__init__()
@@ -55,7 +55,7 @@ class RaftMachine(RuleBasedStateMachine):
         self.schedule = Schedule()
         self.broken = False
         self._tested = implementation_of(type(self).implementation)
-        self._scope = Scope(members=tuple(self.sizes), known=self.known, accepted=with_pytests())
+        self._scope = Scope(members=tuple(self.sizes), accepted=with_pytests(self.accepted))
         self._knobs = Knobs()
         self._opened = ExitStack()
 
@@ -89,7 +89,7 @@ class RaftMachine(RuleBasedStateMachine):
         self.schedule = attrs.evolve(self._scope.prepare(drawn, self._tested), wind_down_ms=0)
         opened = World.open(self._tested, self.schedule.knobs, seed, self.schedule.timing)
         self.world = self._opened.enter_context(opened)
-        self.world.acceptance = acceptance_of(self.schedule.accepted, self.schedule.known)
+        self.world.acceptance = Acceptance.of(self.schedule.accepted)
         self.injector = Injector(self.world)
         self._step(self.world.begin)
         self._step(self.world.run_for, self.schedule.warm_up_ms * _MS)
@@ -214,7 +214,8 @@ class RaftMachine(RuleBasedStateMachine):
             # A known failure ends the run, but the history until then is still checked.
             self.broken = self.world.observer.broken is not None
             self._step(self.world.clients.check_history)
-        warn_of((*untested_sizes(self._tested, self._scope.members), *self.world.limits))
+        accepted = self._scope.accepted
+        warn_of((*untested_sizes(self._tested, self._scope.members), *self.world.limits), accepted)
         if not self.broken:
             findings = (violation.finding for violation in self.world.accepted.values())
-            require(run_evidence(self.world), passed_over=findings)
+            require(run_evidence(self.world), accepted, findings)

@@ -9,6 +9,7 @@ from typing import Any, Final, Self
 import attrs
 
 from kactors import search
+from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.faults.injector import Counts
 from kactors.search import Hunt as AnyHunt
@@ -27,7 +28,6 @@ from kactors.testing.raft.checks.adapter_check import (
 )
 from kactors.testing.raft.checks.specification import with_specification
 from kactors.testing.raft.errors import InvalidSchedule
-from kactors.testing.raft.known import acceptance_of
 from kactors.testing.raft.run import RaftOutcome, run, run_evidence
 from kactors.testing.raft.schedules.aimed_storm import aimed_storm_for
 from kactors.testing.raft.schedules.dice import Dice
@@ -40,8 +40,8 @@ from kactors.testing.raft.schedules.schedule import (
     Schedule,
     Tally,
     Target,
+    accepted_ids,
     fitted,
-    known_texts,
 )
 from kactors.testing.raft.schedules.storm import storm
 from kactors.testing.raft.survive import require, warn_of, with_pytests
@@ -59,10 +59,8 @@ class Scope:
         specification: compare each step with the TLA+ specification; what that does not know is
             left out of the schedules.
         aimed: odd numbers are aimed storms, as in ``kactors raft hunt``; five of six for a Raft
-            with its own I/O, whose random storms are costly. This is not the default, so that the
-            numbers in users' tests and replay commands keep their schedules.
+            with its own I/O, whose random storms are costly.
         faults: the only kinds of faults; empty for all.
-        known: texts of failures to ignore; see `Schedule.known`.
         accepted: the ids of accepted findings and warnings, as for ``--accept``.
     """
 
@@ -71,8 +69,7 @@ class Scope:
     specification: bool = False
     aimed: bool = False
     faults: tuple[Kind, ...] = ()
-    known: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
-    accepted: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
+    accepted: tuple[str, ...] = attrs.field(default=(), converter=accepted_ids)
 
     def aims(self, number: int, tested: Implementation = OURS) -> bool:
         """Return whether schedule ``number`` is an aimed storm."""
@@ -89,8 +86,6 @@ class Scope:
             schedule = with_only_kinds(schedule, self.faults)
         if self.specification:
             schedule = with_specification(schedule)
-        if self.known:
-            schedule = attrs.evolve(schedule, known=self.known)
         if self.accepted:
             schedule = attrs.evolve(schedule, accepted=self.accepted)
         return attrs.evolve(schedule, calm=Calm.NONE) if self.safety_only else schedule
@@ -111,6 +106,10 @@ def _unique(sentences: Iterable[Notice]) -> tuple[Notice, ...]:
     return tuple(dict.fromkeys(sentences))
 
 
+def _one_of_each_id(findings: Iterable[Notice]) -> tuple[Notice, ...]:
+    return tuple({finding.id: finding for finding in findings}.values())
+
+
 @attrs.define
 class Hunt(AnyHunt[RaftOutcome]):
     """The totals of a search over many random schedules.
@@ -118,10 +117,11 @@ class Hunt(AnyHunt[RaftOutcome]):
     Attributes:
         virtual_ns, steps, acknowledged, served: sums over all runs.
         tally: the counts of all faults.
-        ignored: the number of runs with each known failure.
+        ignored: the number of runs with each accepted finding, by its id.
         limits: sentences about what the runs could not check.
         unfinished: the first reason why a run has ended early; empty if none has.
-        undecided, accepted_findings: those of all outcomes.
+        undecided: the sum over all runs.
+        accepted_findings: one for each id.
     """
 
     virtual_ns: int = 0
@@ -133,7 +133,7 @@ class Hunt(AnyHunt[RaftOutcome]):
     limits: tuple[Notice, ...] = attrs.field(default=(), converter=_unique)
     unfinished: str = ""
     undecided: int = 0
-    accepted_findings: tuple[Notice, ...] = attrs.field(default=(), converter=_unique)
+    accepted_findings: tuple[Notice, ...] = attrs.field(default=(), converter=_one_of_each_id)
 
     def _add_counters(self, other: Any) -> None:
         first = self.unfinished or other.unfinished
@@ -260,7 +260,7 @@ def hunt(
     implementation: Testable = OURS,
     scope: Scope = EVERYTHING,
     *,
-    known: Iterable[str] = (),
+    accepted: Iterable[str] = (),
 ) -> Hunt:
     """Run schedules until one violates a property.
 
@@ -273,7 +273,7 @@ def hunt(
         numbers: the numbers of the schedules, for instance ``range(1000)``.
         implementation: an adapter, a plain class, or a module that starts members.
         scope: the restrictions for the schedules.
-        known: texts of failures to ignore; see `Schedule.known`.
+        accepted: ids of findings and warnings to accept, besides those in `Scope.accepted`.
 
     Raises:
         Inconclusive: no run has failed, but evidence is missing, such as a committed write.
@@ -286,12 +286,12 @@ def hunt(
         >>> result.found is None, result.acknowledged > 0
         (True, True)
     """
-    scope = attrs.evolve(scope, known=(*scope.known, *known_texts(known)))
-    own = acceptance_of(scope.accepted, scope.known)  # other tests share the ids of pytest
+    scope = attrs.evolve(scope, accepted=(*scope.accepted, *accepted_ids(accepted)))
+    own = Acceptance.of(scope.accepted)  # other tests share the ids of pytest
     scope = attrs.evolve(scope, accepted=with_pytests(scope.accepted))
     subject = RaftSubject(implementation, scope)
     result = explore(subject, seed, numbers, Hunt())
-    acceptance = acceptance_of(scope.accepted, scope.known)
+    acceptance = Acceptance.of(scope.accepted)
     faults = {kind.value: Counts(*attrs.astuple(n)) for kind, n in result.tally.counts.items()}
     evidence = (
         *run_evidence(result),

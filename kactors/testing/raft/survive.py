@@ -25,14 +25,13 @@ from kactors.testing.raft.report.diagnosis import hint, repetitions
 from kactors.testing.raft.report.diagram import draw
 from kactors.testing.raft.report.transcript import transcript
 from kactors.testing.raft.run import RaftOutcome, run, run_evidence
-from kactors.testing.raft.schedules.schedule import Schedule, known_texts
+from kactors.testing.raft.schedules.schedule import Schedule, accepted_ids
 from kactors.testing.raft.simulation.recorder import Recorder
-from kactors.testing.raft.simulation.world import Broken, Conduct
+from kactors.testing.raft.simulation.world import Conduct
 from kactors.testing.sweeps.caller import Caller
 
 
-# Programs for 0.1 catch the failures of a `RaftMachine` as `Broken`.
-class PropertyBroken(AssertionError, Broken):
+class PropertyBroken(AssertionError):
     """A schedule violates a property of Raft: the implementation has a bug.
 
     Attributes:
@@ -44,7 +43,7 @@ class PropertyBroken(AssertionError, Broken):
     def __init__(
         self, text: str, schedule: Schedule, violation: Violation, page: Path | None
     ) -> None:
-        Exception.__init__(self, text)  # `Broken` would take a violation in place of the text
+        super().__init__(text)
         self.schedule = schedule
         self.violation = violation
         self.page = page
@@ -59,7 +58,7 @@ def survives(
     implementation: Testable = OURS,
     *,
     pages: Path | None = None,
-    known: Iterable[str] = (),
+    accepted: Iterable[str] = (),
 ) -> RaftOutcome:
     """Run ``schedule``, and return its outcome; raise `PropertyBroken` on a violation.
 
@@ -69,14 +68,13 @@ def survives(
         schedule: the faults and settings.
         implementation: an adapter, a plain class, or a module that starts members.
         pages: the directory for the diagram of a failure; by default that for temporary files.
-        known: texts of failures to ignore, besides those in `Schedule.known`.
+        accepted: ids of findings and warnings to accept, besides those in `Schedule.accepted`.
 
     Raises:
         PropertyBroken: a property does not hold.
         Inconclusive: the run has ended at a limit, or its history was too hard to check.
     """
-    known = (*schedule.known, *known_texts(known))
-    schedule = attrs.evolve(schedule, known=known, accepted=with_pytests(schedule.accepted))
+    schedule = attrs.evolve(schedule, accepted=(*schedule.accepted, *with_pytests(accepted)))
     outcome = run(schedule, implementation)
     if outcome.violation is not None:
         raise explain(schedule, implementation, pages=pages)
@@ -87,14 +85,13 @@ def survives(
 
 def with_pytests(accepted: Iterable[str] = ()) -> tuple[str, ...]:
     """Return accepted ids together with those of ``--kactors-accept``, if pytest runs a test."""
-    return (*accepted, *(rule.value for rule in Caller.current().acceptance.rules))
+    return (*accepted_ids(accepted), *(rule.value for rule in Caller.current().acceptance.rules))
 
 
 def _judge(coverage: Coverage, accepted: Iterable[str], passed_over: Iterable[Notice]) -> Judgement:
     """Return the verdict of runs without a violation, and let pytest list what is accepted."""
     acceptance = Acceptance.of(with_pytests(accepted))
-    findings = filter(acceptance.accepts, passed_over)  # those of `known` have a warning
-    judgement = judge(coverage, findings=findings, acceptance=acceptance, reports_unused=False)
+    judgement = judge(coverage, findings=passed_over, acceptance=acceptance, reports_unused=False)
     Caller.current().on_verdict(attrs.evolve(judgement, reason="", warnings=()))
     return judgement
 
@@ -168,9 +165,6 @@ def explain(
     if with_limits:
         details += limits
     paragraphs = "".join(f"{paragraph}\n\n" for paragraph in details)
-    name = signature
-    if violation.is_exception:
-        name = refined(violation.cause["exception"], violation.place)
     text = (
         f"{opening}{violation.text}\n"
         f"{headline(implementation.name, violation)} "
@@ -180,7 +174,7 @@ def explain(
         f"To run it: {_code_to_reproduce(implementation)}, with names from kactors.testing.raft\n\n"
         f"The last events:\n{transcript(recorder, implementation)}\n\n"
         f"To look for other failures, pass --accept {violation.finding.id}, "
-        f"or known=[{name!r}] in Python.\n"
+        f"or accepted=[{violation.finding.id!r}] in Python.\n"
         f"{drawn}"
     )
     return PropertyBroken(text, schedule, violation, page)

@@ -49,11 +49,9 @@ def _calm(store: Store, accepted: tuple[str, ...]) -> Schedule:
         0,
         FaultPlan(),
         clients=2,
-        open_loop=True,
         accepted=accepted,
         workload=offered_workloads(dir(store.client))[0],
         keys=store.keys,
-        fresh_keys=True,
     )
 
 

@@ -136,8 +136,7 @@ class Clients:
         self._start_ns = self.now_ns()
         for number in range(self._schedule.clients):
             self.start_program(f"client-{number}", self._send_requests)
-        if self._schedule.open_loop:
-            self.start_program("administrator", self._administrate)
+        self.start_program("administrator", self._administrate)
 
     def start_program(self, name: str, main: Callable[[str], None]) -> None:
         """Run a function, which gets the name, on a new host of that name."""
@@ -148,16 +147,12 @@ class Clients:
     def _send_requests(self, name: str) -> None:
         schedule, workload = self._schedule, self.workload
         chance = stream(schedule.seed, "store", name)
-        choice = stream(schedule.seed, "connections", name) if schedule.open_loop else None
-        connections = Connections(self._store.client, choice)
+        connections = Connections(self._store.client, stream(schedule.seed, "connections", name))
         numbers = count()
 
         def send(chance: Random) -> None:
             request = workload.draw(name, next(numbers), chance)
-            if schedule.open_loop:
-                Thread(target=self._send, args=(name, connections, request)).start()
-            else:
-                self._send(name, connections, request)
+            Thread(target=self._send, args=(name, connections, request)).start()
 
         if schedule.flurry:
             Thread(target=self._send_flurries, args=(name, send)).start()
@@ -257,8 +252,6 @@ class Clients:
             workload.note(operation)
             if isinstance(action, Cas):
                 self.succeeded["cas"] += 1
-                if not self._schedule.fresh_keys:  # in earlier replay files, a failed one counts
-                    self.acknowledger = member
             if workload.is_write(operation):
                 self.acknowledger = member
                 times = operation.call_ns, operation.return_ns

@@ -147,7 +147,7 @@ READY_MADE: Final = {
         members={name: _redis_commands(name) for name in _MEMBERS},
         client=RedisClient,
         promise="durable",
-        faults=("pause", "cut", "slow"),
+        faults=("pause", "network", "slow"),
         start=12.0,
         recovery=40.0,
     ),

@@ -72,7 +72,6 @@ class Registers(Workload):
     """
 
     def __init__(self, store: Store, schedule: Schedule, last_change_ns: Callable[[], int]) -> None:
-        self._has_fresh_keys = schedule.fresh_keys
         self._may_overlap = schedule.burst > 1
         self._has_accepted_findings = bool(schedule.accepted)
         self._promise = store.promise
@@ -104,12 +103,13 @@ class Registers(Workload):
 
     def separate_writes(self, values: Iterator[str]) -> Iterator[Put]:
         """Yield writes to one new key."""
-        key = self._new_key() if self._has_fresh_keys else self.keys[0]
+        key = self._new_key()
         return (Put(key, value) for value in values)
 
     def late_read(self, action: Action) -> Action:
         """Return a read of the key that a member which was away is most likely to have missed."""
-        return Get(self.newest) if self._has_fresh_keys else action
+        del action
+        return Get(self.newest)
 
     def perform(self, connection: Any, action: Get | Put | Cas) -> str | bool | None:
         """Call ``read``, ``write`` or ``cas``."""
@@ -155,8 +155,7 @@ class Registers(Workload):
         if failures and self._has_accepted_findings:  # wrong reads would hide a wrong cas
             writes = [operation for operation in history if not isinstance(operation.action, Get)]
             failures += check_history(writes).failures
-        if self._has_fresh_keys:  # without them, a later write may have replaced a lost one
-            failures = tuple(_judged_by_last_read(failure, last_reads) for failure in failures)
+        failures = tuple(_judged_by_last_read(failure, last_reads) for failure in failures)
         violations = [self._violation(failure) for failure in (*losses, *failures)]
         return Checked(violations, result.undecided)
 
@@ -201,21 +200,17 @@ class Registers(Workload):
 
     def _shared_key(self, place: int) -> str:
         state = self._states[self._shared[place]]
-        if self._has_fresh_keys and (state.is_retired or state.open_writes >= _OPEN_WRITES_MAX):
+        if state.is_retired or state.open_writes >= _OPEN_WRITES_MAX:
             self._shared[place] = self._new_key()
         return self._shared[place]
 
     def _key_to_read(self, shared: str) -> str:
         """Return a shared key, the newest one, or seldom any; a stale member lacks the newest."""
-        if not self._has_fresh_keys:
-            return shared
         keys = (shared, self.newest, self._chance.choice(self.keys))
         return self._chance.choices(keys, (4, 3, 1))[0]
 
     def _may_be_replaced(self, key: str) -> bool:
         state = self._states[key]
-        if not self._has_fresh_keys:
-            return True
         if state.open_writes and not self._may_overlap:
             return False
         if state.last_write is None:

@@ -13,22 +13,19 @@ from kactors.console.plain_text import counted, listed
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Evidence, Judgement
 from kactors.faults.fault import Fault
-from kactors.faults.plan import FaultPlan
 from kactors.search.campaign import Campaign
 from kactors.search.subject_hunt import verdict_text
 from kactors.testing.stores.elements import events_of
 from kactors.testing.stores.failover import failover_evidence
 from kactors.testing.stores.losses import loss_lines
 from kactors.testing.stores.run import WRITE_AFTER, WRITE_IN, StoreOutcome
-from kactors.testing.stores.schedule import Measurements, Schedule, possible_families
+from kactors.testing.stores.schedule import Measurements, possible_families
 from kactors.testing.stores.store import Store, offered_workloads
 
 #: Lines of each member's output that a failure shows without --logs.
 _LAST_LINES: Final = 3
 #: Answers to a smaller share of the requests that the clients could have made prove nothing.
 _SHARE_OF_ANSWERS_MIN: Final = 1 / 7
-#: That share in a run with the default clients and duration. Programs for 0.3 may import it.
-ANSWERS_MIN: Final = round(_SHARE_OF_ANSWERS_MIN * Schedule(0, FaultPlan()).requests)
 _TOO_FEW_ANSWERS: Final = (
     "too few requests were answered to say whether the store keeps its promises. See how long "
     "they take, and which fail, with: --no-faults --history FILE --logs"

@@ -8,7 +8,6 @@ from typing import Any, Final
 import attrs
 
 from kactors.checking import Operation
-from kactors.checking.symptoms import LOST_WRITE, STALE_READ
 from kactors.evidence.notice import Notice, without_details
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.fault import Fault
@@ -306,11 +305,6 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
     def signature(self, outcome: StoreOutcome) -> Hashable:
         """Return the violated property and the symptom, without values and times."""
         return refined(outcome.kind, outcome.symptom) or None
-
-    def has_failure(self, outcome: StoreOutcome, saved: str) -> bool:
-        """Also accept a lost write in a file of 0.3, which took most of them for stale reads."""
-        corrected = saved if outcome.schedule.fresh_keys else saved.replace(STALE_READ, LOST_WRITE)
-        return super().has_failure(outcome, saved) or super().has_failure(outcome, corrected)
 
     def further_violations(self, outcome: StoreOutcome) -> Mapping[str, Notice]:
         """Return the violations besides the gravest."""

@@ -74,12 +74,11 @@ class RunningStore:
             return steady.is_prepared or clients.ended
 
         world.run_for(self._store.start)
-        if not steady.is_prepared:
-            steady.start_preparation()
-            world.run_until(
-                lambda: is_over() or steady.ready_ns is not None or self._cannot_start(),
-                timeout=PATIENCE_S,
-            )
+        steady.start_preparation()
+        world.run_until(
+            lambda: is_over() or steady.ready_ns is not None or self._cannot_start(),
+            timeout=PATIENCE_S,
+        )
         if not steady.is_set_up and not clients.ended:
             text = f"setup has not succeeded: {steady.last_errors or 'it has not returned'}"
             raise StoreError(text + log_endings(self.logs()))
@@ -107,9 +106,9 @@ class RunningStore:
         """
         world, clients, steady = self.world, self.clients, self.steady
         clients.stopping = True
-        if self._schedule.fresh_keys:  # a delay lasts until the packets that it holds have arrived
-            held_ns = max(0, _last_arrival_ns(spans) - clients.now_ns())
-            world.run_until(lambda: clients.ended, timeout=held_ns / NANOSECONDS)
+        # A delay lasts until the packets that it holds have arrived.
+        held_ns = max(0, _last_arrival_ns(spans) - clients.now_ns())
+        world.run_until(lambda: clients.ended, timeout=held_ns / NANOSECONDS)
         recovery_s = self._schedule.recovery_of(self._store)
         # Stale reads are allowed until the members had time to agree.
         may_lag = self._store.promise == "durable" or clients.workload.allows_stale_reads

@@ -10,7 +10,6 @@ import attrs
 from kactors.errors import KactorsError
 from kactors.faults import FaultPlan, from_json, to_json
 from kactors.faults.fault import Fault
-from kactors.faults.names import present_name
 from kactors.faults.vocabulary import VOCABULARY, Faults, Strike, draw_named_fault
 from kactors.runtime import Random, stream
 from kactors.runtime.sim.timing import TimingName, timing_named
@@ -52,7 +51,7 @@ _BURSTY: Final = 0.25
 _BURST: Final = 3
 _FLURRIES: Final = (0, 2, 4)
 #: The families of faults that find most; all others have the weight 1.
-_WEIGHTS: Final = {"cut": 3, "stop": 4, "power": 2}
+_WEIGHTS: Final = {"network": 3, "stop": 4, "power": 2}
 #: Shares of the schedules with operations that have only one or two faults, and in which the
 #: clients fall silent early. A new leader or a new entry repairs many a stuck group.
 _CALM: Final = 0.4
@@ -116,8 +115,6 @@ class Schedule:
         plan: the faults; times count from the start of the clients.
         clients: the number of clients.
         seconds: the duration of the phase with faults.
-        open_loop: whether clients send requests without waiting for earlier answers, and the store
-            has to accept a write at the end. Replay files without this field mean False.
         steps: the operations of an administrator.
         idle_from: the time from which clients send nothing; None if they keep on until the end.
         late_reads: if not 0, a stopped member gets only this many reads, just before it wakes. A
@@ -127,8 +124,6 @@ class Schedule:
         accepted: the values of ``--accept``; the run goes on after these findings.
         workload: one of `WORKLOADS`.
         keys: the number of keys or lists that the clients share at a time.
-        fresh_keys: whether the clients wait for a first write, and then take new keys. Replay
-            files without this field mean False.
         slowdown: the factor of the pauses between requests.
         burst: the number of requests that a client sends at once.
         flurry: the number of further requests that each client sends just before a fault begins.
@@ -141,7 +136,6 @@ class Schedule:
     plan: FaultPlan
     clients: int = CLIENTS
     seconds: float = STORM_S
-    open_loop: bool = False
     steps: tuple[Step, ...] = ()
     idle_from: float | None = None
     late_reads: int = 0
@@ -150,7 +144,6 @@ class Schedule:
     accepted: tuple[str, ...] = ()
     workload: str = "registers"
     keys: int = KEYS
-    fresh_keys: bool = False
     slowdown: float = 1.0
     burst: int = 1
     flurry: int = 0
@@ -170,8 +163,6 @@ class Schedule:
     def to_json(self) -> str:
         """Return the schedule as the contents of a replay file."""
         body = attrs.asdict(self, filter=attrs.filters.exclude("plan", "families"))
-        if not self.accepted:
-            del body["accepted"]
         return json.dumps(body | {"faults": json.loads(to_json(self.plan))}, indent=2) + "\n"
 
     @classmethod
@@ -205,7 +196,6 @@ class Schedule:
             plan,
             clients,
             seconds,
-            open_loop=bool(body.get("open_loop")),
             steps=steps,
             idle_from=idle_from,
             late_reads=late_reads,
@@ -220,7 +210,6 @@ def _workload_from_json(body: Any) -> dict[str, Any]:
     settings = {
         "workload": body.get("workload", "registers"),
         "keys": min(max(1, int(body.get("keys", KEYS))), MOST["keys"]),
-        "fresh_keys": bool(body.get("fresh_keys")),
         "slowdown": float(body.get("slowdown", 1.0)),
         "burst": max(1, int(body.get("burst", 1))),
         "flurry": max(0, int(body.get("flurry", 0))),
@@ -269,7 +258,6 @@ def draw_schedule(
         FaultPlan(),
         store.clients,
         seconds,
-        open_loop=True,
         steps=steps,
         idle_from=round(chance.uniform(0.07, 0.6) * seconds, 1) if is_idle else None,
         late_reads=chance.choice((0, 1, 1, 1, 2)),
@@ -277,7 +265,6 @@ def draw_schedule(
         timing="stalls",
         workload=workload,
         keys=store.keys,
-        fresh_keys=True,
         slowdown=store.clients / _MEAN_PAUSE_S / store.rate if store.rate else scale,
         burst=_BURST if workload != "registers" or chance.chance(_BURSTY) else 1,
         flurry=chance.choice(_FLURRIES),
@@ -291,7 +278,7 @@ def draw_schedule(
 
 def possible_faults(store: Store, family: str) -> list[str]:
     """Return the faults of a family for which a store has enough members."""
-    names = FAMILIES.get(family, (present_name(family),))
+    names = FAMILIES.get(family, (family,))
     return [name for name in names if VOCABULARY[name].least_members <= len(store.members)]
 
 

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, Final, Self
+from typing import Any, Self
 
 import attrs
 
@@ -17,9 +17,6 @@ from kactors.testing.stores.report import failure_lines, log_lines
 from kactors.testing.stores.run import StoreOutcome, StoreSubject
 from kactors.testing.stores.schedule import Measurements, Schedule
 from kactors.testing.stores.store import Store, StoreError, load_store
-
-#: In `Store.faults`, ``cut`` is a family, and the single fault has its earlier name.
-_IN_A_STORE: Final = {"cut": "cut-link"}
 
 
 @attrs.frozen
@@ -114,7 +111,7 @@ def named_subject(
         UnknownFault: stores have no fault of one of the names.
     """
     whole = _find(name)
-    chosen = [_IN_A_STORE.get(kind, kind) for kind in choose_faults(faults, VOCABULARY, "a store")]
+    chosen = choose_faults(faults, VOCABULARY, "a store")
     narrowed = attrs.evolve(
         whole, faults=chosen or whole.faults, operations=operations or whole.operations
     )

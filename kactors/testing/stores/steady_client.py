@@ -47,7 +47,7 @@ class SteadyClient:
         self._outsiders: set[str] = set()
         self.is_set_up = store.setup is None
         self.ready_ns: int | None = None
-        self.is_prepared = self.is_set_up and not schedule.fresh_keys
+        self.is_prepared = False
         self.has_read_all = False
         self.awaited: tuple[str, str] | None = _AWAITED_READS
         self.deadline_ns = 0
@@ -81,13 +81,12 @@ class SteadyClient:
             if not self.is_set_up:
                 self.last_errors = f"{self._clients.last_error} from {member}"
                 time.sleep(RETRY_S)
-        if self._schedule.fresh_keys:
-            values = (f"{name}.{number}" for number in count())
+        values = (f"{name}.{number}" for number in count())
+        self._write(name, values)
+        self.ready_ns = self._clients.now_ns()
+        for _ in range(_WRITES_OF_AGE if self._schedule.age else 0):
+            time.sleep(self._schedule.age / _WRITES_OF_AGE)
             self._write(name, values)
-            self.ready_ns = self._clients.now_ns()
-            for _ in range(_WRITES_OF_AGE if self._schedule.age else 0):
-                time.sleep(self._schedule.age / _WRITES_OF_AGE)
-                self._write(name, values)
         self.is_prepared = not self._clients.ended
 
     def _write(self, name: str, values: Iterator[str], until_ns: float = inf) -> None:
@@ -105,7 +104,7 @@ class SteadyClient:
         self._silent = set()
         self._connections = Connections(self._store.client)  # the earlier ones have another host
         has_waited = self._store.promise == "durable"  # before this client began
-        if has_waited and schedule.fresh_keys:
+        if has_waited:
             self._outsiders = set(self._members).difference(members)
         new_values = (f"{name}.{number}" for number in count())
         if clients.workload.reads_take_data:
@@ -113,14 +112,13 @@ class SteadyClient:
             # It gets only half of the time, because a full queue takes none.
             self._write(name, new_values, until_ns=(clients.now_ns() + self.deadline_ns) / 2)
         values = self._read_all(name, members)
-        if schedule.open_loop and "read_local" in clients.methods:
+        if "read_local" in clients.methods:
             for member in members:
                 self._wait_until_caught_up(name, member, values)
         if not has_waited and not clients.ended and clients.workload.lacks_writes(clients.history):
             self._read_again(name, members)
-        if schedule.open_loop:
-            self.awaited = ("writes", "reads are answered, but no member has accepted a write")
-            self._write(name, new_values)
+        self.awaited = ("writes", "reads are answered, but no member has accepted a write")
+        self._write(name, new_values)
         self.awaited = None
 
     def _read_all(self, name: str, members: list[str]) -> dict[Get, Any]:
@@ -129,7 +127,7 @@ class SteadyClient:
         reads = clients.workload.final_reads()
         first = next(reads)
         values[first] = self._repeat_until_answered(name, lambda: first)
-        turns = cycle(members if self._schedule.fresh_keys else ())
+        turns = cycle(members)
 
         def read(action: Action) -> Any:
             if (member := next(turns, self._answerer)) not in self._silent:
@@ -186,8 +184,6 @@ class SteadyClient:
         # Not from the first member each time: if that was removed, it may hang until a timeout.
         members = clients.beginning_with(self._answerer)
         for member in cycle(sorted(members, key=lambda member: member in self._outsiders)):
-            if not self._schedule.fresh_keys:  # earlier replay files connect for each request
-                self._connections = Connections(self._store.client)
             done = clients.execute(name, self._connections, member, make_action())
             if done.return_ns is not None or clients.ended:
                 self._answerer = member
@@ -198,8 +194,7 @@ class SteadyClient:
             errors[member] = f"{clients.last_error} from {member}"
             self.last_errors = ", ".join(errors.values())
             # Otherwise the followers' refusals would use up the time for the recovery.
-            is_quick = self._schedule.open_loop and member != self._members[-1]
-            time.sleep(0.0 if is_quick else RETRY_S)
+            time.sleep(RETRY_S if member == self._members[-1] else 0.0)
             if clients.now_ns() >= until_ns:
                 break
         return done.result

@@ -22,7 +22,6 @@ import attrs
 from kactors.checking.isolation import LEVEL_OF
 from kactors.errors import KactorsError
 from kactors.faults.checks import as_tuple, name_tuple
-from kactors.faults.names import present_name
 from kactors.faults.vocabulary import VOCABULARY
 from kactors.search.user_code import CannotLoad, load
 
@@ -30,18 +29,15 @@ from kactors.search.user_code import CannotLoad, load
 PROMISES: Final = ("linearizable", "durable")
 #: The default of `Store.faults`. Most are keys of `FAMILIES`. "pause" freezes a whole host, and
 #: "stop" only its processes, as SIGSTOP does.
-FAULTS: Final = ("power", "kill", "pause", "stop", "cut", "slow", "clock")
+FAULTS: Final = ("power", "kill", "pause", "stop", "network", "slow", "clock")
 #: Each *family* is a short name for several of the single faults in `VOCABULARY`. A fault that is
 #: listed twice is chosen twice as often. A "bounce" is a power failure with a restart, whereas a
 #: "reboot" keeps what was written without a sync. "mute" and "deaf" block a member's outgoing or
 #: incoming traffic, and "bridge" and "ring" are partitions whose sides overlap.
-#:
-#: A family hides the single fault of the same name. So "cut" in `Store.faults` means all faults of
-#: the network, and the single fault that cuts one link has the second name "cut-link".
 FAMILIES: Final[Mapping[str, tuple[str, ...]]] = {
     "power": ("bounce", "bounce-majority", "bounce-all"),
     "kill": ("reboot",),
-    "cut": ("partition", "partition", "isolate", "mute", "deaf", "bridge", "ring", "cut"),
+    "network": ("partition", "partition", "isolate", "mute", "deaf", "bridge", "ring", "cut"),
     "slow": ("delay",),
     "clock": ("clock-jump", "clock-back", "clock-drift"),
     "disk": ("stalled-disk",),
@@ -201,9 +197,7 @@ class Store:
         choices = {"faults": _KINDS, "operations": OPERATIONS, "spares": tuple(members)}
         for field, known in choices.items():
             for name in getattr(self, field):
-                # A fault may also be given by its name in an earlier release.
-                canonical_name = present_name(name) if field == "faults" else name
-                if canonical_name not in known:
+                if name not in known:
                     yield f"{field}: {name!r} is not one of {', '.join(known)}"
         if set(members) <= set(self.spares):
             yield "spares: at least one member has to belong to the group from the start"

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from kactors.testing.raft import Fault, Kind, Knobs, NotChecked, Schedule, run, survives
+from kactors.testing.raft import Kind, Knobs, NotChecked, RaftFault, Schedule, run, survives
 from kactors.testing.raft.checks.adapter_check import BrokenImplementation, check_adapter
 from kactors.testing.raft.simulation.recorder import Recorder
 from tests.guides.programs import load
@@ -32,7 +32,7 @@ def test_a_disk_that_raises_in_a_crash_fails_a_run_that_shows_this_fault(
         write(disk, record)
 
     monkeypatch.setattr(MINIMAL.Disk, "write", write_one_entry)
-    faults, recorder = (Fault(Kind.BURST), Fault(Kind.BOUNCE)), Recorder()
+    faults, recorder = (RaftFault(Kind.BURST), RaftFault(Kind.BOUNCE)), Recorder()
 
     outcome = run(Schedule(Knobs(load_ms=0, sync_ms=50), faults), RAFT, recorder=recorder)
 
@@ -55,4 +55,4 @@ def test_an_adapter_is_told_that_its_own_entries_need_empty_data(
 @pytest.mark.reports("fault-impossible")
 def test_a_fault_that_an_adapter_cannot_be_given_is_left_out_with_a_warning(kind: Kind) -> None:
     with pytest.warns(NotChecked, match=f"{kind.label} was left out of the schedule"):
-        survives(Schedule(faults=(Fault(kind),), warm_up_ms=0), RAFT)
+        survives(Schedule(faults=(RaftFault(kind),), warm_up_ms=0), RAFT)

@@ -6,10 +6,10 @@ from kactors.testing.raft import (
     AIMED,
     OURS,
     Calm,
-    Fault,
     Kind,
     Knobs,
     Moment,
+    RaftFault,
     Schedule,
     Target,
     nth_schedule,
@@ -31,7 +31,7 @@ def world_of(seed=4, **knobs):
 
 
 def test_a_fault_strikes_the_member_at_its_moment():
-    fault = Fault(Kind.LONG_BOUNCE, Target.INVOLVED, span_ms=500, when=Moment.VOTE)
+    fault = RaftFault(Kind.LONG_BOUNCE, Target.INVOLVED, span_ms=500, when=Moment.VOTE)
     recorder = Recorder()
 
     run(Schedule(faults=(fault,), warm_up_ms=0, calm=Calm.NONE), recorder=recorder)
@@ -47,12 +47,12 @@ def test_a_fault_strikes_the_member_at_its_moment():
 
 
 def test_a_fault_waits_at_most_three_timeouts():
-    fault = Fault(Kind.REBOOT, when=Moment.INSTALLATION)
+    fault = RaftFault(Kind.REBOOT, when=Moment.INSTALLATION)
 
     outcome = run(Schedule(faults=(fault,), warm_up_ms=0, wind_down_ms=0, calm=Calm.NONE))
 
     assert outcome.virtual_ns == 3000 * MS
-    assert outcome.faults["crash"].fired == 1
+    assert outcome.faults["reboot"].fired == 1
 
 
 @pytest.mark.slow
@@ -74,7 +74,7 @@ def test_waiting_input_races_with_timers_only_after_a_stop(kind, outcomes, monke
     for seed in range(6):
         world = world_of(seed)
         process, steps = world.leader(), []
-        Injector(world).inject(Fault(kind, span_ms=500))
+        Injector(world).inject(RaftFault(kind, span_ms=500))
         process.do(steps.append, "input")
         monkeypatch.setattr(process.core, "tick", lambda steps=steps: steps.append("tick"))
         world.rulebook.traits = frozenset()
@@ -85,14 +85,14 @@ def test_waiting_input_races_with_timers_only_after_a_stop(kind, outcomes, monke
 
 
 def test_a_process_whose_lease_counts_ticks_is_not_stopped():
-    assert not Injector(world_of(lease_reads=True)).inject(Fault(Kind.STOP, span_ms=500))
+    assert not Injector(world_of(lease_reads=True)).inject(RaftFault(Kind.STOP, span_ms=500))
 
 
 @pytest.mark.parametrize(("members", "left"), [(3, 1), (4, 1), (5, 2)])
 def test_a_majority_loses_power_with_the_target(members, left):
     world = world_of(members=members)
 
-    Injector(world).inject(Fault(Kind.BOUNCE_MAJORITY, span_ms=500))
+    Injector(world).inject(RaftFault(Kind.BOUNCE_MAJORITY, span_ms=500))
 
     assert len(world.running) == left
     assert world.leader() is None
@@ -101,7 +101,7 @@ def test_a_majority_loses_power_with_the_target(members, left):
 def test_a_member_stops_at_its_first_failed_write_and_returns_afterwards():
     world = world_of(load_ms=0)
     leader = world.leader()
-    Injector(world).inject(Fault(Kind.DISK_ERROR, span_ms=1000))
+    Injector(world).inject(RaftFault(Kind.DISK_ERROR, span_ms=1000))
     world.run_for(500 * MS)
     assert leader.up
 
@@ -117,7 +117,7 @@ def test_a_clock_that_is_set_back_gives_no_tick_until_it_has_caught_up():
     core = world.leader().core.raft
     before = core.now
 
-    Injector(world).inject(Fault(Kind.CLOCK_BACK, span_ms=500))
+    Injector(world).inject(RaftFault(Kind.CLOCK_BACK, span_ms=500))
     world.run_for(800 * MS)
 
     assert core.now == before + 3
@@ -130,4 +130,4 @@ def test_the_last_acknowledger_has_the_latest_entry():
     world.clients.write(world.leader())
     world.run_for(50 * MS)
 
-    assert Injector(world).victim(Fault(Kind.REBOOT, Target.LAST_ACKNOWLEDGER)) is follower
+    assert Injector(world).victim(RaftFault(Kind.REBOOT, Target.LAST_ACKNOWLEDGER)) is follower

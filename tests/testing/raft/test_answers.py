@@ -8,7 +8,7 @@ import pytest
 
 from kactors.checking.raft_violations import Invariant
 from kactors.programs.processes.garbage import own_garbage
-from kactors.testing.raft import ClassRaft, CommandRefused, Fault, Kind, Knobs, Schedule, run
+from kactors.testing.raft import ClassRaft, CommandRefused, Kind, Knobs, RaftFault, Schedule, run
 from kactors.testing.raft.simulation.clients import Guarantee
 from kactors.testing.raft.simulation.machine import REGISTERS
 from kactors.testing.raft.simulation.world import Broken, World
@@ -17,7 +17,7 @@ from tests.testing.raft.legal_rafts import Forwarding
 from tests.testing.raft.serving_rafts import Node, Plain, adapter
 
 SECOND = 10**9
-ISOLATED = Schedule(faults=(Fault(Kind.PROPOSE_AND_ISOLATE, span_ms=6000),), wind_down_ms=8000)
+ISOLATED = Schedule(faults=(RaftFault(Kind.PROPOSE_AND_ISOLATE, span_ms=6000),), wind_down_ms=8000)
 
 
 def broken(raft):
@@ -207,7 +207,7 @@ def test_a_read_of_an_uncommitted_command_is_found():
             return self.state == "leader" and self.log[-1][1]
 
     assert broken(Dirty) == Guarantee.LINEARIZABLE
-    accepted = run(attrs.evolve(ISOLATED, known=("linearizability",)), Dirty)
+    accepted = run(attrs.evolve(ISOLATED, accepted=("raft-violation:*:linearizable*",)), Dirty)
     assert "history-partly-checked" in [warning.code for warning in accepted.limits]
 
 

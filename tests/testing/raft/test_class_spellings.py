@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from kactors.testing.raft import ClassRaft, Fault, Kind, Knobs, Schedule, Target, run
+from kactors.testing.raft import ClassRaft, Kind, Knobs, RaftFault, Schedule, Target, run
 from kactors.testing.raft.adapters.answers import Answer, answer_in
 from kactors.testing.raft.adapters.class_adapter import UnknownShape
 from kactors.testing.raft.adapters.class_adapter.clock import TickStep, TimeSource
@@ -222,7 +222,7 @@ class _CamelCaseFields(Plain):
     ],
 )  # fmt: skip
 def test_a_correct_class_passes_however_it_is_spelled(raft):
-    outcome = run(Schedule(faults=(Fault(Kind.BOUNCE_ALL),), seed=1), raft)
+    outcome = run(Schedule(faults=(RaftFault(Kind.BOUNCE_ALL),), seed=1), raft)
 
     assert outcome.violation is None
     assert outcome.acknowledged
@@ -237,8 +237,8 @@ def test_a_leader_gets_the_time_to_step_back_with_heartbeats_of_its_own():
                 super().replicate(peer)
 
     faults = (
-        Fault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=60_000),
-        Fault(Kind.BOUNCE, after_ms=15_000),
+        RaftFault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=60_000),
+        RaftFault(Kind.BOUNCE, after_ms=15_000),
     )
     knobs = Knobs(election_ticks=4, load_ms=50)
     schedule = Schedule(knobs, faults, warm_up_ms=4000, wind_down_ms=0)

@@ -5,7 +5,7 @@ import time  # noqa: TID251 - read by a class under test
 import pytest
 
 from kactors.checking.raft_violations import Invariant
-from kactors.testing.raft import AIMED, Fault, Kind, Knobs, Schedule, hunt, run
+from kactors.testing.raft import AIMED, Kind, Knobs, RaftFault, Schedule, hunt, run
 from kactors.testing.raft.simulation.injector import Injector
 from kactors.testing.raft.simulation.world import World
 from tests.testing.raft.serving_rafts import READS, Leasing, MonotonicLease, adapter
@@ -53,7 +53,7 @@ def test_with_leases_a_step_moves_only_the_wall_clock(kind, step_s):
     seat = member.seat
     ticks, monotonic_ns, wall_ns = member.ticks, seat.monotonic_ns(), seat.wall_ns()
 
-    assert Injector(world).inject(Fault(kind, span_ms=2000))
+    assert Injector(world).inject(RaftFault(kind, span_ms=2000))
     world.run_for(SECOND)
 
     assert (member.ticks - ticks, seat.monotonic_ns() - monotonic_ns) == (10, SECOND)
@@ -67,7 +67,10 @@ def test_with_leases_a_step_moves_only_the_wall_clock(kind, step_s):
     [(adapter(WallLeasing, capabilities=READS), MONOTONIC), (WallLease, MonotonicLease)],
 )
 def test_a_lease_on_the_wall_clock_is_found(wrong, right):
-    faults = (Fault(Kind.ISOLATE, span_ms=6000), Fault(Kind.CLOCK_BACK, span_ms=1000, pick=1))
+    faults = (
+        RaftFault(Kind.ISOLATE, span_ms=6000),
+        RaftFault(Kind.CLOCK_BACK, span_ms=1000, pick=1),
+    )
     schedule = Schedule(knobs=LEASES, faults=faults, warm_up_ms=5000, wind_down_ms=6000)
 
     assert run(schedule, wrong).violation.invariant == Invariant.LINEARIZABLE_READ
@@ -76,9 +79,9 @@ def test_a_lease_on_the_wall_clock_is_found(wrong, right):
 
 def test_only_a_lease_on_the_monotonic_clock_survives_a_stop():
     faults = (
-        Fault(Kind.STOP, span_ms=5000),
-        Fault(Kind.CLOG, span_ms=6000, pick=1),
-        Fault(Kind.READS, after_ms=4500),
+        RaftFault(Kind.STOP, span_ms=5000),
+        RaftFault(Kind.CLOG, span_ms=6000, pick=1),
+        RaftFault(Kind.READS, after_ms=4500),
     )
     schedules = [
         Schedule(knobs=LEASES, faults=faults, warm_up_ms=5000, wind_down_ms=2000, seed=seed)

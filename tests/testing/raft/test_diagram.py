@@ -25,7 +25,7 @@ def page(*, violated: int = 2) -> str:
     recorder.viewed(150 * MS, 1, MemberView(Role.LEADER, 2, 1, 0, 1, 0, 0, (1, 2)))
     recorder.sent(151 * MS, 1, 2, 2, lost)
     recorder.event(300 * MS, 1, "stop", "")
-    recorder.event(400 * MS, 0, "fault", "Fault(kind=Kind.SLOW_DISK, span_ms=3)")
+    recorder.event(400 * MS, 0, "fault", "RaftFault(kind=Kind.SLOW_DISK, span_ms=3)")
     recorder.event(500 * MS, violated, "violation", "because Violated: a <property> broke.")
     return draw(
         recorder, FOREIGN, title="because Violated: a <property> broke.", schedule="Schedule()"

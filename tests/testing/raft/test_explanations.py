@@ -16,11 +16,12 @@ from hypothesis.stateful import run_state_machine_as_test
 from kactors.cli.main import main
 from kactors.testing.raft import (
     PROFILES,
-    Fault,
+    InvalidSchedule,
     Kind,
     Knobs,
     NotChecked,
     PropertyBroken,
+    RaftFault,
     RaftMachine,
     Schedule,
     Scope,
@@ -129,7 +130,7 @@ def test_a_failed_first_check_is_an_ordinary_failure() -> None:
     text = body["explanation"]
     for part in ("in step ", "Knobs(members=4)", "The last events:", "has saved nothing"):
         assert part in text
-    assert len(list(Path().glob("raft-failure-*.html"))) == 1
+    assert len(list(Path("replays").glob("raft-failure-*.html"))) == 1
     for command in (f"kactors replay {body['file']}", body["replay"]):
         again = kactors(*shlex.split(command)[1:])
         assert (again.exit_code, again.stdout.splitlines()[0]) == (1, text.splitlines()[0])
@@ -176,7 +177,7 @@ def test_a_cluster_that_commits_nothing_does_not_pass_for_safe() -> None:
 
 @pytest.mark.slow
 def test_shrinking_keeps_to_the_sizes_of_the_hunt() -> None:
-    five = Schedule(Knobs(members=5), (Fault(Kind.BOUNCE_ALL),), seed=1)
+    five = Schedule(Knobs(members=5), (RaftFault(Kind.BOUNCE_ALL),), seed=1)
     _, body = hunted(Forgetful, "--members", "4:5", "--no-shrink")
 
     assert shrink(five, Forgetful).knobs.members < 4
@@ -288,34 +289,33 @@ def test_a_member_that_endlessly_messages_itself_is_told_what_repeats() -> None:
 @pytest.mark.slow
 def test_the_option_that_a_report_names_reveals_the_next_failure() -> None:
     _, first = hunted(RaisingTwice, "--no-shrink")
-    option = re.search(r"known=\['(.*?)'", first["explanation"])
+    option = re.search(r"pass --accept (\S+), or accepted=\['\1'\]", first["explanation"])
     assert option is not None
-    words = ["--known", option[1]]
 
-    status, second = hunted(RaisingTwice, *words, "--known", "typo", "--no-shrink")
+    status, second = hunted(RaisingTwice, "--accept", option[1], "--no-shrink")
 
-    assert (status, second["known"]) == (1, {words[1]: 1, "typo": 0})
+    assert (status, second["known"]) == (1, {option[1]: 1})
     assert "ZeroDivisionError" in second["violation"]
-    assert "may be a consequence" not in second["explanation"]
-    assert any("ignored as known" in warning for warning in second["warnings"])
     for command in (f"kactors replay {second['file']}", second["replay"]):
-        output = kactors(*shlex.split(command)[1:]).output
-        assert "raised ZeroDivisionError" in output
-        assert output.count("may be a consequence") == 1
+        assert "raised ZeroDivisionError" in kactors(*shlex.split(command)[1:]).output
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("cls", "text"), [(Raising, "valueerror"), (Unsaved, "durable"), (Uncounted, "liveness")]
+    ("cls", "pattern"),
+    [
+        (Raising, "member-stopped:ValueError:*"),
+        (Unsaved, "raft-violation:safety:*"),
+        (Uncounted, "raft-violation:recovery:*"),
+    ],
 )
-def test_a_known_failure_is_a_warning(cls: type[Any], text: str) -> None:
-    with pytest.raises(PropertyBroken):
+def test_a_run_goes_on_after_an_accepted_failure(cls: type[Any], pattern: str) -> None:
+    with pytest.raises(PropertyBroken) as failure:
         survives(Schedule(seed=1), cls)
-    with pytest.warns(NotChecked) as warned:
-        outcome = survives(Schedule(seed=1), cls, known=[text])
 
-    assert any("ignored as known" in str(warning.message) for warning in warned)
-    assert outcome.ignored == {text: 1}
+    outcome = survives(Schedule(seed=1), cls, accepted=[pattern])
+
+    assert outcome.ignored[failure.value.violation.finding.id] == 1
     assert outcome.virtual_s > 5
 
 
@@ -324,25 +324,26 @@ def test_the_goals_after_a_known_one_are_checked(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(RecoveryPhase, "read", lambda _: False)
     monkeypatch.setattr(RecoveryPhase, "terms", lambda self: [self.world.now_ns])
 
-    outcome = run(Schedule(known=("answers reads",)))
+    outcome = run(Schedule(accepted=("raft-violation:recovery:reads",)))
 
-    assert outcome.ignored == {"answers reads": 1}
+    assert outcome.ignored == {"raft-violation:recovery:reads": 1}
     assert "nobody campaigns" in str(outcome.violation)
 
 
-@pytest.mark.reports("ignored-as-known")
-def test_a_hunt_in_python_counts_known_failures_and_warns_of_unmatched_ones() -> None:
-    with pytest.warns(NotChecked) as warned:
-        result = hunt(0, range(2), Raising, Scope(members=(3,)), known=["ValueError", "typo"])
+def test_a_hunt_in_python_counts_accepted_failures_and_warns_of_unused_ids() -> None:
+    accepted = ["member-stopped:ValueError:*", "typo"]
+    with pytest.warns(NotChecked, match="typo matches no finding"):
+        result = hunt(0, range(2), Raising, Scope(members=(3,)), accepted=accepted)
 
-    assert (result.found, result.ignored) == (None, {"ValueError": 2})
-    assert [str(warning.message) for warning in warned] == list(result.limits)
-    assert len(result.limits) == 2
+    (finding,) = result.accepted_findings
+    assert (result.found, result.ignored) == (None, {finding.id: 2})
+    assert [warning.code for warning in result.limits] == ["unused-accept"]
 
 
-def test_known_texts_are_printed_as_python_and_may_not_be_empty() -> None:
-    assert "    known=('a, b',),\n" in str(Schedule(known=("a, b",)))
-    assert kactors("raft", "hunt", "--known", "").exit_code == 2
+def test_accepted_ids_are_printed_as_python_and_may_not_be_empty() -> None:
+    assert "    accepted=('a, b',),\n" in str(Schedule(accepted=("a, b",)))
+    with pytest.raises(InvalidSchedule, match="empty"):
+        Schedule(accepted=("",))
 
 
 @pytest.mark.slow
@@ -395,9 +396,9 @@ def test_the_state_machine_explains_a_failure_with_a_schedule_that_repeats_it() 
     with pytest.raises(PropertyBroken) as raised:
         begun(Raising)
     assert str(raised.value).count("KeyError: ") == 1
-    known = begun(Raising, known=["ValueError"])
-    with pytest.warns(NotChecked, match="ignored as known"):
-        known.teardown()
+    accepting = begun(Raising, accepted=["member-stopped:ValueError:*"])
+    accepting.teardown()
+    assert accepting.world.accepted
 
 
 def test_an_implementation_fits_what_is_drawn_and_has_its_own_world() -> None:

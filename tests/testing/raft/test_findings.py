@@ -12,18 +12,16 @@ from kactors.search.campaign import Campaign
 from kactors.search.limits import TimeUp
 from kactors.search.run_summary import run_of
 from kactors.search.runner import Runner
-from kactors.search.subject_hunt import rules_for
 from kactors.testing.raft import OURS, Calm, Inconclusive, Knobs, Schedule, hunt, run, survives
 from kactors.testing.raft.checks import adapter_check
 from kactors.testing.raft.checks.progress_phase import Progress
 from kactors.testing.raft.checks.recovery_phase import Goal
 from kactors.testing.raft.checks.rules import Rule
 from kactors.testing.raft.errors import EndlessMessages, HarnessError
-from kactors.testing.raft.known import KnownText, acceptance_of, summary_of
 from kactors.testing.raft.report.hunt_report import conclude, states_json
 from kactors.testing.raft.simulation.world import Broken, Conduct, World, violation_by
 from kactors.testing.raft.source import RaftSource
-from kactors.testing.raft.subject import RaftSubject, Scope
+from kactors.testing.raft.subject import RaftSubject
 from kactors.testing.raft.survive import require
 from kactors.testing.sweeps.caller import Caller
 from tests.testing.raft.test_explanations import Raising, RaisingTwice, Unsaved, hunted, kactors
@@ -45,11 +43,12 @@ def passed():
     return run(SHORT)
 
 
-def verdict_of(*outcomes, known=(), checks=()):
+def verdict_of(*outcomes, accepted=(), checks=()):
     campaign = Campaign()
     for number, outcome in enumerate(outcomes):
         campaign.add(run_of(RaftSubject(), number, outcome))
-    return conclude(RaftSource("", Scope(known=known)), campaign, Runner(), 1, "", checks)[1]
+    runner = Runner(acceptance=Acceptance.of(accepted))
+    return conclude(RaftSource(), campaign, runner, 1, "", checks)[1]
 
 
 @pytest.mark.reports("raft-violation")
@@ -94,26 +93,12 @@ def test_an_accepted_violation_hides_no_other_of_the_same_step():
     assert (len(world.accepted), world.limits) == (2, {})
 
 
-def test_a_known_text_matches_the_rule_and_not_the_details_or_a_warning(passed):
-    went_on = attrs.evolve(passed, accepted_findings=(summary_of(TWO_VOTES),))
-    failed = attrs.evolve(passed, violation=TWO_VOTES)
+def test_a_finding_that_is_accepted_in_a_first_check_is_listed(passed):
+    went_on = attrs.evolve(passed, accepted_findings=(TWO_VOTES.finding,))
 
-    judgement = verdict_of(went_on, known=["ONE candidate", "twice"])
+    judgement = verdict_of(passed, accepted=[TWO_VOTES.finding.id], checks=[went_on])
 
     assert (judgement.verdict, judgement.accepted_findings) == ("held", went_on.accepted_findings)
-    assert "--known twice matches no failure; correct or remove it" in judgement.warnings
-    assert verdict_of(failed, known=["twice"]).verdict == "violated"
-    assert verdict_of(passed, known=["candidate"], checks=[went_on]).accepted_findings
-    assert not KnownText("candidate").matches(summary_of(TWO_VOTES), "warning")
-
-
-def test_a_known_message_does_not_accept_another_failure_with_its_id():
-    known, other = (violation_by(1, KeyError(key)) for key in "ab")
-    passed_over = [summary_of(known), TWO_VOTES.finding]
-
-    rules = rules_for(passed_over, [other.finding, TWO_VOTES.finding])
-
-    assert [rule.value for rule in rules] == [TWO_VOTES.finding.id]
 
 
 @pytest.mark.slow
@@ -154,11 +139,11 @@ def test_each_failure_of_the_calibration_has_to_be_accepted():
     raft = SimpleNamespace(violations=[TWO_VOTES, violation_by(1, KeyError())])
     ids = [TWO_VOTES.finding.id]
 
-    require(adapter_check.hunt_evidence(raft, acceptance_of(ids, ["KeyError"]), 1))
+    require(adapter_check.hunt_evidence(raft, Acceptance.of([*ids, "member-stopped"]), 1))
     with pytest.raises(
         Inconclusive, match=r"calibration, .* The failure: Member 1 raised KeyError"
     ):
-        require(adapter_check.hunt_evidence(raft, acceptance_of(ids, []), 1))
+        require(adapter_check.hunt_evidence(raft, Acceptance.of(ids), 1))
 
 
 def test_an_undecided_history_passes_in_python_only_if_that_is_accepted(passed, monkeypatch):

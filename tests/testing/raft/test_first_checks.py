@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from kactors.testing.raft import OURS, Calm, Fault, Kind, Knobs, Schedule
+from kactors.testing.raft import OURS, Calm, Kind, Knobs, RaftFault, Schedule
 from kactors.testing.raft.checks import adapter_check
 from kactors.testing.raft.checks.specification import compared, unknown_to_the_specification
 
@@ -88,7 +88,7 @@ def test_runs_that_differ_are_refused_with_their_first_different_event(monkeypat
     ],
 )
 def test_each_feature_that_the_specification_lacks_is_named_once(knobs, kinds, features):
-    schedule = Schedule(Knobs(**knobs), tuple(map(Fault, kinds)))
+    schedule = Schedule(Knobs(**knobs), tuple(map(RaftFault, kinds)))
 
     assert unknown_to_the_specification(schedule) == features
 

@@ -5,7 +5,7 @@ Each schedule holds today, and breaks the same property when the bug is planted 
 
 import pytest
 
-from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, run
+from kactors.testing.raft import Kind, Knobs, RaftFault, Schedule, Target, run
 from kactors.testing.raft.checks.recovery_phase import Goal
 from kactors.testing.raft.checks.rules import Rule
 from tests.mutants.planted import raft_mutant
@@ -16,10 +16,10 @@ pytestmark = pytest.mark.slow
 LATE_HEARTBEAT = Schedule(
     knobs=Knobs(members=4, heartbeat_ticks=2, check_quorum=False, echo=30, load_ms=500),
     faults=(
-        Fault(kind=Kind.CHANGE, after_ms=4000),
-        Fault(kind=Kind.REBOOT, after_ms=600),
-        Fault(kind=Kind.CLOG, after_ms=6400, span_ms=1000, pick=1),
-        Fault(kind=Kind.CLOCK_JUMP, target=Target.MOST_AHEAD, after_ms=36, pick=1),
+        RaftFault(kind=Kind.CHANGE, after_ms=4000),
+        RaftFault(kind=Kind.REBOOT, after_ms=600),
+        RaftFault(kind=Kind.CLOG, after_ms=6400, span_ms=1000, pick=1),
+        RaftFault(kind=Kind.CLOCK_JUMP, target=Target.MOST_AHEAD, after_ms=36, pick=1),
     ),
     warm_up_ms=6000,
     wind_down_ms=15056,
@@ -29,10 +29,10 @@ LATE_HEARTBEAT = Schedule(
 WHOLE_SNAPSHOT = Schedule(
     knobs=Knobs(members=1, chunk_bytes=11, sync_ms=300, inflight=256),
     faults=(
-        Fault(kind=Kind.BURST, after_ms=4400),
-        Fault(kind=Kind.COMPACT),
-        Fault(kind=Kind.CHANGE, after_ms=5100),
-        Fault(kind=Kind.BOUNCE_ALL, after_ms=1675),
+        RaftFault(kind=Kind.BURST, after_ms=4400),
+        RaftFault(kind=Kind.COMPACT),
+        RaftFault(kind=Kind.CHANGE, after_ms=5100),
+        RaftFault(kind=Kind.BOUNCE_ALL, after_ms=1675),
     ),
     warm_up_ms=750,
     wind_down_ms=0,
@@ -42,12 +42,12 @@ WHOLE_SNAPSHOT = Schedule(
 RECOVERY_FORGOTTEN = Schedule(
     knobs=Knobs(load_ms=1000),
     faults=(
-        Fault(kind=Kind.BOUNCE_ALL, after_ms=1000),
-        Fault(kind=Kind.LOSE_DISK, target=Target.ANY, after_ms=1800, span_ms=2400),
-        Fault(kind=Kind.STALLED_DISK, after_ms=2850, span_ms=1200),
-        Fault(kind=Kind.STALLED_DISK, target=Target.ANY, after_ms=600, span_ms=2400),
-        Fault(kind=Kind.LOSE_DISK, after_ms=1500),
-        Fault(kind=Kind.BOUNCE_ALL),
+        RaftFault(kind=Kind.BOUNCE_ALL, after_ms=1000),
+        RaftFault(kind=Kind.LOSE_DISK, target=Target.ANY, after_ms=1800, span_ms=2400),
+        RaftFault(kind=Kind.STALLED_DISK, after_ms=2850, span_ms=1200),
+        RaftFault(kind=Kind.STALLED_DISK, target=Target.ANY, after_ms=600, span_ms=2400),
+        RaftFault(kind=Kind.LOSE_DISK, after_ms=1500),
+        RaftFault(kind=Kind.BOUNCE_ALL),
     ),
     warm_up_ms=900,
     wind_down_ms=0,
@@ -66,15 +66,15 @@ TWO_SNAPSHOTS = Schedule(
         drain_ms=5,
     ),
     faults=(
-        Fault(kind=Kind.ISOLATE, target=Target.MOST_BEHIND, after_ms=1000, span_ms=500),
-        Fault(kind=Kind.BURST, pick=1),
-        Fault(kind=Kind.COMPACT, after_ms=500),
-        Fault(kind=Kind.CLOG, target=Target.MOST_BEHIND, after_ms=40, span_ms=510, pick=1),
-        Fault(kind=Kind.BURST, after_ms=180),
-        Fault(kind=Kind.COMPACT, after_ms=180),
-        Fault(kind=Kind.REPLAY, target=Target.MOST_BEHIND, after_ms=45, pick=1),
-        Fault(kind=Kind.REPLAY, target=Target.MOST_BEHIND, after_ms=45, pick=3),
-        Fault(kind=Kind.REPLAY, target=Target.MOST_BEHIND, after_ms=45, pick=5),
+        RaftFault(kind=Kind.ISOLATE, target=Target.MOST_BEHIND, after_ms=1000, span_ms=500),
+        RaftFault(kind=Kind.BURST, pick=1),
+        RaftFault(kind=Kind.COMPACT, after_ms=500),
+        RaftFault(kind=Kind.CLOG, target=Target.MOST_BEHIND, after_ms=40, span_ms=510, pick=1),
+        RaftFault(kind=Kind.BURST, after_ms=180),
+        RaftFault(kind=Kind.COMPACT, after_ms=180),
+        RaftFault(kind=Kind.REPLAY, target=Target.MOST_BEHIND, after_ms=45, pick=1),
+        RaftFault(kind=Kind.REPLAY, target=Target.MOST_BEHIND, after_ms=45, pick=3),
+        RaftFault(kind=Kind.REPLAY, target=Target.MOST_BEHIND, after_ms=45, pick=5),
     ),
     warm_up_ms=3000,
     wind_down_ms=500,

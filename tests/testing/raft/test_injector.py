@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.testing.raft import OURS, Fault, Kind, Knobs, Target
+from kactors.testing.raft import OURS, Kind, Knobs, RaftFault, Target
 from kactors.testing.raft.checks.recovery_phase import run_recovery_phase
 from kactors.testing.raft.schedules.schedule import Calm
 from kactors.testing.raft.simulation.injector import Injector
@@ -37,7 +37,7 @@ def test_every_kind_is_felt_and_survived(kind: Kind) -> None:
     for pick in (0, 3) if kind is Kind.ANY_CHANGE else (0, 1):
         if kind is Kind.DROP:
             world.clients.write(world.leader())
-        injector.inject(Fault(kind, Target.LEADER, span_ms=1500, pick=pick))
+        injector.inject(RaftFault(kind, Target.LEADER, span_ms=1500, pick=pick))
         world.run_for(2500 * MS)
     run_recovery_phase(world, Calm.ALL)
     world.count_effects()
@@ -54,7 +54,7 @@ def test_every_target_finds_somebody() -> None:
     injector = Injector(world)
 
     for target in Target:
-        victim = injector.victim(Fault(Kind.REBOOT, target, pick=3))
+        victim = injector.victim(RaftFault(Kind.REBOOT, target, pick=3))
 
         assert victim is not None, target
         leader = world.leader()
@@ -70,19 +70,19 @@ def test_nobody_is_meant_when_nobody_runs() -> None:
 
     for kind in Kind:
         if kind is not Kind.HEAL:  # which would start everybody
-            assert injector.inject(Fault(kind, span_ms=100)) == (kind in NOBODYS), kind
+            assert injector.inject(RaftFault(kind, span_ms=100)) == (kind in NOBODYS), kind
 
 
 def test_a_second_disk_is_not_lost_before_the_first_is_back() -> None:
     world = world_of()
     injector = Injector(world)
 
-    assert injector.inject(Fault(Kind.LOSE_DISK, Target.MOST_BEHIND, span_ms=500))
-    assert not injector.inject(Fault(Kind.LOSE_DISK, Target.LEADER, span_ms=500))
+    assert injector.inject(RaftFault(Kind.LOSE_DISK, Target.MOST_BEHIND, span_ms=500))
+    assert not injector.inject(RaftFault(Kind.LOSE_DISK, Target.LEADER, span_ms=500))
     world.run_for(15_000 * MS)
 
     assert not world.wiped
-    assert injector.inject(Fault(Kind.LOSE_DISK, Target.LEADER, span_ms=500))
+    assert injector.inject(RaftFault(Kind.LOSE_DISK, Target.LEADER, span_ms=500))
 
 
 def test_a_change_waits_for_a_leader() -> None:
@@ -92,7 +92,7 @@ def test_a_change_waits_for_a_leader() -> None:
     for process in world.processes.values():
         process.crash(power=True)
 
-    assert injector.inject(Fault(Kind.CHANGE))
+    assert injector.inject(RaftFault(Kind.CHANGE))
     assert world.changes == 0
     for process in world.processes.values():
         process.start()
@@ -110,7 +110,7 @@ def test_a_change_does_not_wait_for_ever_nor_into_the_calm() -> None:
         injector = Injector(world)
         for process in list(world.processes.values()):
             process.crash(power=True)
-        injector.inject(Fault(Kind.CHANGE))
+        injector.inject(RaftFault(Kind.CHANGE))
         if not rest:
             world.run_for(9000 * MS)
         for process in list(world.processes.values()):

@@ -8,9 +8,9 @@ from kactors.checking.raft_violations import Invariant
 from kactors.testing.raft import (
     Calm,
     ClassRaft,
-    Fault,
     Kind,
     Knobs,
+    RaftFault,
     Schedule,
     Target,
     nth_schedule,
@@ -25,11 +25,11 @@ from tests.testing.raft.few_checks import failed_check
 from tests.testing.raft.serving_rafts import Plain, WallTimeouts
 
 FAULTS = (
-    Fault(Kind.PROPOSE_AND_ISOLATE, span_ms=4000),
-    Fault(Kind.CLOCK_BACK, after_ms=4500, span_ms=2000, pick=1),
-    Fault(Kind.BOUNCE_ALL, after_ms=500),
-    Fault(Kind.CLOCK_JUMP, Target.ANY, after_ms=500),
-    Fault(Kind.REPLAY, after_ms=3000),
+    RaftFault(Kind.PROPOSE_AND_ISOLATE, span_ms=4000),
+    RaftFault(Kind.CLOCK_BACK, after_ms=4500, span_ms=2000, pick=1),
+    RaftFault(Kind.BOUNCE_ALL, after_ms=500),
+    RaftFault(Kind.CLOCK_JUMP, Target.ANY, after_ms=500),
+    RaftFault(Kind.REPLAY, after_ms=3000),
 )
 
 
@@ -130,7 +130,7 @@ def test_a_vote_for_the_winner_must_not_be_cleared():
 def test_a_commit_index_may_go_back_only_if_nothing_is_applied_again():
     schedule = Schedule(
         knobs=Knobs(members=5, latency_ms=50, sync_ms=5),
-        faults=(Fault(Kind.BRIDGE, span_ms=1600),),
+        faults=(RaftFault(Kind.BRIDGE, span_ms=1600),),
         warm_up_ms=2400,
         wind_down_ms=13424,
         seed=3468191206,

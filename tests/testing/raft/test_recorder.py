@@ -1,6 +1,6 @@
 """The recorder keeps what happened, as long as it may."""
 
-from kactors.testing.raft import Fault, Kind, Schedule, run
+from kactors.testing.raft import Kind, RaftFault, Schedule, run
 from kactors.testing.raft.simulation.recorder import Recorder
 
 
@@ -8,7 +8,7 @@ def test_a_recorder_forgets_the_oldest() -> None:
     """Memory is bounded, and what was dropped is counted."""
     recorder = Recorder(limit=50)
 
-    run(Schedule(faults=(Fault(Kind.ISOLATE, span_ms=1500),), seed=3), recorder=recorder)
+    run(Schedule(faults=(RaftFault(Kind.ISOLATE, span_ms=1500),), seed=3), recorder=recorder)
 
     assert len(recorder.happenings) == 50
     assert recorder.dropped > 100
@@ -16,7 +16,7 @@ def test_a_recorder_forgets_the_oldest() -> None:
 
 def test_recording_changes_nothing() -> None:
     """A run that is watched is the run that was not."""
-    schedule = Schedule(faults=(Fault(Kind.BOUNCE_ALL, span_ms=500),), seed=9)
+    schedule = Schedule(faults=(RaftFault(Kind.BOUNCE_ALL, span_ms=500),), seed=9)
 
     assert run(schedule, recorder=Recorder()).digest == run(schedule).digest
 

@@ -6,10 +6,10 @@ from kactors.testing.raft import (
     OURS,
     Calm,
     Capability,
-    Fault,
     Kind,
     Knobs,
     Moment,
+    RaftFault,
     Schedule,
     Target,
     run,
@@ -61,7 +61,7 @@ def test_a_healed_cluster_reaches_every_goal() -> None:
 
 @pytest.mark.slow
 def test_a_sync_that_outlasts_the_faults_is_waited_for() -> None:
-    stall = Fault(Kind.STALLED_DISK, span_ms=120_000)
+    stall = RaftFault(Kind.STALLED_DISK, span_ms=120_000)
 
     assert run(Schedule(faults=(stall,))).violation is None
 
@@ -70,10 +70,10 @@ def test_a_sync_that_outlasts_the_faults_is_waited_for() -> None:
 def test_all_are_healed_if_only_the_leader_knows_that_a_wiped_member_votes_again() -> None:
     """The others would wait for the leader's vote for ever, as they must."""
     faults = (
-        Fault(Kind.LOSE_DISK, Target.MOST_BEHIND, span_ms=100),
-        Fault(Kind.HEAL, after_ms=1050, when=Moment.CONFIGURATION),
-        Fault(Kind.DROP, after_ms=200, when=Moment.CONFIGURATION),
-        Fault(Kind.MUTE, span_ms=2000),
+        RaftFault(Kind.LOSE_DISK, Target.MOST_BEHIND, span_ms=100),
+        RaftFault(Kind.HEAL, after_ms=1050, when=Moment.CONFIGURATION),
+        RaftFault(Kind.DROP, after_ms=200, when=Moment.CONFIGURATION),
+        RaftFault(Kind.MUTE, span_ms=2000),
     )
     schedule = Schedule(Knobs(load_ms=0), faults, Calm.MAJORITY, wind_down_ms=700, seed=1)
 

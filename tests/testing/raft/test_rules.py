@@ -10,10 +10,10 @@ from kactors.testing.raft import (
     AIMED,
     OURS,
     Calm,
-    Fault,
     HarnessError,
     Kind,
     Knobs,
+    RaftFault,
     Schedule,
     Target,
     Trait,
@@ -283,12 +283,12 @@ def without(*undeclared):
         (
             Rule.PROMOTES,
             (
-                Fault(Kind.CHANGE),
-                Fault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=900),
-                Fault(Kind.CHANGE, after_ms=300, pick=1),
+                RaftFault(Kind.CHANGE),
+                RaftFault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=900),
+                RaftFault(Kind.CHANGE, after_ms=300, pick=1),
             ),
         ),
-        (Rule.TELLS_REMOVED, (Fault(Kind.CHANGE, pick=2),)),
+        (Rule.TELLS_REMOVED, (RaftFault(Kind.CHANGE, pick=2),)),
     ],
 )
 def test_promotions_and_removals_are_checked_without_the_changes_in_the_log(rule, faults):
@@ -318,7 +318,7 @@ def test_a_raft_that_always_uses_leases_may_read_from_them_and_must_keep_them_af
             knobs = attrs.evolve(seat.knobs, lease_reads=True)
             return super().start(attrs.evolve(seat, knobs=knobs))
 
-    schedule = Schedule(faults=(Fault(Kind.BOUNCE_ALL), Fault(Kind.HINT, after_ms=5)))
+    schedule = Schedule(faults=(RaftFault(Kind.BOUNCE_ALL), RaftFault(Kind.HINT, after_ms=5)))
     assert broken_rule(schedule, Leasing()) is None
 
     with edited(Edit("kactors.raft.check_quorum", "forgot_a_lease", "> 0", "< 0"))():
@@ -330,7 +330,7 @@ def test_a_disk_without_a_snapshot_is_not_asked_for_its_metadata(monkeypatch):
     monkeypatch.setattr(
         OurStorage, "snapshot_metadata", lambda disk: disk.snapshot and metadata(disk)
     )
-    schedule = Schedule(faults=(Fault(Kind.CHANGE),), calm=Calm.NONE, warm_up_ms=2000)
+    schedule = Schedule(faults=(RaftFault(Kind.CHANGE),), calm=Calm.NONE, warm_up_ms=2000)
 
     assert broken_rule(schedule) is None
 
@@ -341,7 +341,7 @@ VARIATIONS = {
     "a pre-vote is refused for a leader without check-quorum": (
         Schedule(
             Knobs(check_quorum=False, load_ms=0),
-            (Fault(Kind.DEAF, Target.MOST_BEHIND, span_ms=3000),),
+            (RaftFault(Kind.DEAF, Target.MOST_BEHIND, span_ms=3000),),
         ),
         (),
         ("election", "on_pre_vote", "and entitled", f"and not {HEARS} and entitled"),
@@ -352,7 +352,7 @@ VARIATIONS = {
         ("check_quorum", "protects", "not in (None, requester)", "is not None"),
     ),
     "a candidate of the leader's term is ignored": (
-        Schedule(Knobs(pre_vote=False), (Fault(Kind.REPLAY, pick=1),)),
+        Schedule(Knobs(pre_vote=False), (RaftFault(Kind.REPLAY, pick=1),)),
         (),
         (
             "election",

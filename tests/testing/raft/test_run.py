@@ -8,7 +8,7 @@ import attrs
 import pytest
 
 from kactors.checking import Verdict, check
-from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Target, nth_schedule, run
+from kactors.testing.raft import Calm, Kind, Knobs, RaftFault, Schedule, Target, nth_schedule, run
 from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
@@ -16,10 +16,10 @@ pytestmark = pytest.mark.slow
 CHAOS = Schedule(
     Knobs(members=5, latency_ms=20, sync_ms=5, loss=10),
     faults=(
-        Fault(Kind.PROPOSE_AND_ISOLATE, after_ms=500, span_ms=2000, pick=3),
-        Fault(Kind.BOUNCE, Target.LAST_VOTER, after_ms=700),
-        Fault(Kind.SWIZZLE_CLOG, after_ms=900, span_ms=1500, pick=5),
-        Fault(Kind.LONG_BOUNCE, Target.LEADER, after_ms=2000, span_ms=800),
+        RaftFault(Kind.PROPOSE_AND_ISOLATE, after_ms=500, span_ms=2000, pick=3),
+        RaftFault(Kind.BOUNCE, Target.LAST_VOTER, after_ms=700),
+        RaftFault(Kind.SWIZZLE_CLOG, after_ms=900, span_ms=1500, pick=5),
+        RaftFault(Kind.LONG_BOUNCE, Target.LEADER, after_ms=2000, span_ms=800),
     ),
     seed=7,
 )

@@ -10,10 +10,10 @@ import kactors.testing.raft
 from kactors.testing.raft import (
     AIMED,
     Calm,
-    Fault,
     InvalidSchedule,
     Kind,
     Knobs,
+    RaftFault,
     Schedule,
     nth_schedule,
 )
@@ -34,16 +34,16 @@ def test_a_schedule_is_its_text(seed: int, number: int) -> None:
 
 def test_defaults_are_not_printed() -> None:
     """The printed arguments are those that matter."""
-    schedule = Schedule(faults=(Fault(Kind.REBOOT, after_ms=5),), calm=Calm.BRIDGE)
+    schedule = Schedule(faults=(RaftFault(Kind.REBOOT, after_ms=5),), calm=Calm.BRIDGE)
 
     assert repr(schedule) == (
-        "Schedule(faults=(Fault(kind=Kind.REBOOT, after_ms=5),), calm=Calm.BRIDGE)"
+        "Schedule(faults=(RaftFault(kind=Kind.REBOOT, after_ms=5),), calm=Calm.BRIDGE)"
     )
 
 
 def test_the_chaos_is_as_long_as_its_parts() -> None:
     """Gaps add up between warm-up and wind-down."""
-    faults = (Fault(Kind.HEAL, after_ms=10), Fault(Kind.HEAL, after_ms=20))
+    faults = (RaftFault(Kind.HEAL, after_ms=10), RaftFault(Kind.HEAL, after_ms=20))
 
     assert Schedule(faults=faults, warm_up_ms=100, wind_down_ms=1).chaos_ms == 131
 

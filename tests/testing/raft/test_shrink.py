@@ -3,12 +3,12 @@
 import attrs
 import pytest
 
-from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, hunt, run, shrink
+from kactors.testing.raft import Kind, Knobs, RaftFault, Schedule, Target, hunt, run, shrink
 from tests.mutants.planted import raft_mutant
 
 
 def test_a_schedule_that_holds_stays() -> None:
-    schedule = Schedule(faults=(Fault(Kind.BOUNCE, after_ms=100),))
+    schedule = Schedule(faults=(RaftFault(Kind.BOUNCE, after_ms=100),))
 
     assert shrink(schedule) is schedule
 
@@ -35,9 +35,9 @@ def test_what_does_not_matter_goes() -> None:
     schedule = Schedule(
         Knobs(members=5, latency_ms=50, sync_ms=60, repeat=100, chunk_bytes=5),
         faults=(
-            Fault(Kind.HEAL, after_ms=100),
-            Fault(Kind.CLOCK_DRIFT, Target.ANY, after_ms=100, span_ms=100),
-            Fault(Kind.BOUNCE, Target.LEADER, after_ms=100, pick=7),
+            RaftFault(Kind.HEAL, after_ms=100),
+            RaftFault(Kind.CLOCK_DRIFT, Target.ANY, after_ms=100, span_ms=100),
+            RaftFault(Kind.BOUNCE, Target.LEADER, after_ms=100, pick=7),
         ),
     )
     with raft_mutant("vote-forgotten-at-restart").apply():

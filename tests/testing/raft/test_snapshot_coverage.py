@@ -10,10 +10,10 @@ from kactors.testing.raft import (
     OURS,
     Calm,
     Capability,
-    Fault,
     Kind,
     Knobs,
     Moment,
+    RaftFault,
     Target,
     nth_schedule,
     run,
@@ -37,12 +37,12 @@ def world_that_needs_a_snapshot(implementation=OURS, *, conflicting=False):
     world.run_for(3000 * MS)
     injector = Injector(world)
     target = Target.LEADER if conflicting else Target.MOST_BEHIND
-    behind = injector.victim(Fault(Kind.ISOLATE, target))
-    injector.inject(Fault(Kind.ISOLATE, target, span_ms=5000))
-    injector.inject(Fault(Kind.BURST, pick=2))
+    behind = injector.victim(RaftFault(Kind.ISOLATE, target))
+    injector.inject(RaftFault(Kind.ISOLATE, target, span_ms=5000))
+    injector.inject(RaftFault(Kind.BURST, pick=2))
     world.run_for(4000 * MS)
-    injector.inject(Fault(Kind.COMPACT))
-    injector.inject(Fault(Kind.HEAL))
+    injector.inject(RaftFault(Kind.COMPACT))
+    injector.inject(RaftFault(Kind.HEAL))
     return world, behind
 
 
@@ -99,7 +99,7 @@ def test_a_restart_and_an_election_count_only_before_the_next_entry(gets_entry):
 
     behind.crash(power=True)
     behind.start()
-    Injector(world).inject(Fault(Kind.TRANSFER, Target.INVOLVED))
+    Injector(world).inject(RaftFault(Kind.TRANSFER, Target.INVOLVED))
     world.run_for(500 * MS)
 
     assert behind.leads

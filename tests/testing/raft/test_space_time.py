@@ -24,7 +24,7 @@ def story() -> Recorder:
     recorder.received(1001 * MS, 1, 2, heard)
     recorder.sent(1002 * MS, 1, 2, 2, lost)
     recorder.event(1500 * MS, 1, "stop", "")
-    recorder.event(1600 * MS, 0, "fault", "Fault(kind=Kind.REBOOT)")
+    recorder.event(1600 * MS, 0, "fault", "RaftFault(kind=Kind.REBOOT)")
     recorder.event(1600 * MS, 2, "violation", "it broke; so")
     return recorder
 

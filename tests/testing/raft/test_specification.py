@@ -6,7 +6,7 @@ import pytest
 
 from kactors.checking.raft_specification import Deviation, Specification
 from kactors.testing.mutants import Edit, edited
-from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Target, nth_schedule, run
+from kactors.testing.raft import Calm, Kind, Knobs, RaftFault, Schedule, Target, nth_schedule, run
 from kactors.testing.raft.checks.specification import with_specification
 from kactors.testing.raft.simulation.world import Conduct
 from kactors.testing.raft.subject import Scope, hunt
@@ -40,11 +40,11 @@ def test_a_step_that_is_not_in_it_ends_the_run() -> None:
 @pytest.mark.slow
 def test_a_refusal_that_leaves_before_its_term_is_durable_is_no_deviation():
     faults = (
-        Fault(Kind.CLOCK_JUMP, Target.ANY, pick=21),
-        Fault(Kind.PAUSE, Target.ANY, after_ms=8020, span_ms=2000, pick=2),
-        Fault(Kind.STALLED_DISK, Target.ANY, after_ms=2000, span_ms=23),
-        Fault(Kind.BURST),
-        Fault(Kind.REBOOT, after_ms=11),
+        RaftFault(Kind.CLOCK_JUMP, Target.ANY, pick=21),
+        RaftFault(Kind.PAUSE, Target.ANY, after_ms=8020, span_ms=2000, pick=2),
+        RaftFault(Kind.STALLED_DISK, Target.ANY, after_ms=2000, span_ms=23),
+        RaftFault(Kind.BURST),
+        RaftFault(Kind.REBOOT, after_ms=11),
     )
     knobs = Knobs(members=4, pre_vote=False, check_quorum=False)
     times = {"warm_up_ms": 1000, "wind_down_ms": 0}

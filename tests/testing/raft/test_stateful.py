@@ -2,8 +2,8 @@
 
 import pytest
 
+from kactors.evidence.acceptance import Acceptance
 from kactors.testing.raft import Kind, PropertyBroken, Target
-from kactors.testing.raft.known import acceptance_of
 from kactors.testing.raft.simulation.world import Broken, Conduct
 from kactors.testing.raft.stateful import RaftMachine
 from tests.mutants.planted import raft_mutant
@@ -44,8 +44,7 @@ def test_rules_are_faults_and_waiting() -> None:
     assert len({process.machine.digest for process in machine.world.running}) == 1
 
 
-@pytest.mark.parametrize("error", [PropertyBroken, Broken])
-def test_what_breaks_in_a_step_breaks_the_step(error) -> None:
+def test_what_breaks_in_a_step_breaks_the_step() -> None:
     machine = begun()
 
     def crash_often() -> None:
@@ -53,7 +52,7 @@ def test_what_breaks_in_a_step_breaks_the_step(error) -> None:
             machine.crash(Kind.LONG_BOUNCE, Target.LEADER, 100, 0)
             machine.wait(1000)
 
-    with MUTANT.apply(), pytest.raises(error, match="votes for one candidate"):
+    with MUTANT.apply(), pytest.raises(PropertyBroken, match="votes for one candidate"):
         crash_often()
 
     assert machine.broken
@@ -79,7 +78,7 @@ def test_a_machine_that_never_began_has_no_calm() -> None:
 def test_the_history_is_checked_after_a_known_failure_has_ended_the_run() -> None:
     machine = begun()
     world = machine.world
-    world.acceptance = acceptance_of([], ["liveness"])
+    world.acceptance = Acceptance.of(["raft-violation:run:messages-end"])
     world.clients.returned(world.clients.read(world.leader()), 1_000_000)  # which nobody wrote
     world.observer.note(Conduct.MESSAGES_END, "for this test", 0)
     machine.heal()

@@ -8,11 +8,11 @@ import pytest
 import kactors.testing.raft
 from kactors.testing.raft import (
     ClassRaft,
-    Fault,
     Inconclusive,
     Kind,
     Knobs,
     PropertyBroken,
+    RaftFault,
     Schedule,
     Scope,
     Target,
@@ -29,8 +29,8 @@ from tests.testing.raft.student_raft import Truncating
 
 FAULTY = Schedule(
     faults=(
-        Fault(Kind.ISOLATE, Target.LEADER, after_ms=500, span_ms=1500),
-        Fault(Kind.LONG_BOUNCE, Target.LAST_VOTER, after_ms=2500, span_ms=500),
+        RaftFault(Kind.ISOLATE, Target.LEADER, after_ms=500, span_ms=1500),
+        RaftFault(Kind.LONG_BOUNCE, Target.LAST_VOTER, after_ms=2500, span_ms=500),
     ),
     seed=3,
 )
@@ -54,7 +54,7 @@ def test_a_failure_explains_itself(tmp_path: Path) -> None:
 
     text = str(caught.value)
     assert "a member votes for one candidate in a term" in text
-    assert "Fault(kind=Kind.ISOLATE, after_ms=500, span_ms=1500)" in text
+    assert "RaftFault(kind=Kind.ISOLATE, after_ms=500, span_ms=1500)" in text
     assert "RequestVote term=" in text
     assert str(caught.value.page) in text
     start = text.index("Schedule(")

@@ -1,7 +1,7 @@
 """Transcripts: what is shown, in which words, and what is left out."""
 
 from kactors.checking.raft_view import MemberView, Role
-from kactors.testing.raft import OURS, Fault, Implementation, Kind, Schedule, Target, run
+from kactors.testing.raft import OURS, Implementation, Kind, RaftFault, Schedule, Target, run
 from kactors.testing.raft.report.transcript import describe_view, transcript
 from kactors.testing.raft.simulation.recorder import Recorder
 from tests.guides.programs import load
@@ -13,7 +13,7 @@ MS = 1_000_000
 
 def test_a_transcript_is_bounded() -> None:
     recorder = Recorder()
-    run(Schedule(faults=(Fault(Kind.ISOLATE, span_ms=1500),), seed=3), recorder=recorder)
+    run(Schedule(faults=(RaftFault(Kind.ISOLATE, span_ms=1500),), seed=3), recorder=recorder)
 
     lines = transcript(recorder, OURS, most_lines=10).splitlines()
 
@@ -61,7 +61,7 @@ def test_everything_else_has_its_line() -> None:
     recorder = Recorder()
     recorder.event(0, 1, "start", "boot 2")
     recorder.viewed(0, 1, VIEW)
-    recorder.event(0, 0, "fault", "Fault(...)")
+    recorder.event(0, 0, "fault", "RaftFault(...)")
     recorder.event(0, 1, "violation", "it broke")
 
     assert transcript(recorder, FOREIGN).splitlines() == [
@@ -70,7 +70,7 @@ def test_everything_else_has_its_line() -> None:
             "     0.000 s  1     leader of term 3, vote 1, last entry 9 of term 2, "
             "commit 7, voters 1 2 3"
         ),
-        "     0.000 s  fault Fault(...)",
+        "     0.000 s  fault RaftFault(...)",
         "     0.000 s  *     it broke",
     ]
 
@@ -87,8 +87,8 @@ def test_a_joint_configuration_names_both_halves() -> None:
 def test_faults_are_told_with_their_targets() -> None:
     """A schedule's faults are found again in the transcript of its run, in order."""
     faults = (
-        Fault(Kind.ISOLATE, after_ms=500, span_ms=100),
-        Fault(Kind.REBOOT, Target.MOST_BEHIND, after_ms=500, span_ms=100),
+        RaftFault(Kind.ISOLATE, after_ms=500, span_ms=100),
+        RaftFault(Kind.REBOOT, Target.MOST_BEHIND, after_ms=500, span_ms=100),
     )
     recorder = Recorder()
     run(Schedule(faults=faults, seed=3), recorder=recorder)

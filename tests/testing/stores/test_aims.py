@@ -17,7 +17,7 @@ from kactors.testing.stores.run import Schedule, StoreSubject
 from tests.testing.stores.test_default_faults import Client
 
 SERVER = Path(__file__).with_name("journal_store.py")
-SHORT = Schedule(1, FaultPlan(), seconds=2.0, open_loop=True, fresh_keys=True)
+SHORT = Schedule(1, FaultPlan(), seconds=2.0)
 DOWN = For(0.3)
 
 

@@ -64,7 +64,7 @@ def store(tmp_path):
     def store(start_s=0, patience_s=1, settling_s=0):
         times = f"{start_s} {patience_s} {settling_s}"
         members = {name: f"python {server} {name} {times}" for name in ("m1", "m2")}
-        return Store(members=members, client=Client, faults=("cut", "stop", "pause"))
+        return Store(members=members, client=Client, faults=("network", "stop", "pause"))
 
     return store
 
@@ -133,7 +133,9 @@ def test_a_run_notes_the_kinds_of_faults_after_which_a_write_was_acknowledged(st
 
     probes = subject.run(subject.draw(0, 0)).probes
 
-    assert [name for name in ("cut", "stop") if WRITE_AFTER.format(name) in probes] == ["cut"]
+    assert [name for name in ("network", "stop") if WRITE_AFTER.format(name) in probes] == [
+        "network"
+    ]
 
 
 @pytest.mark.slow

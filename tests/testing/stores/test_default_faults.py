@@ -4,7 +4,6 @@ import socket
 import sys
 from pathlib import Path
 
-import attrs
 import pytest
 
 from kactors.faults import At, FaultPlan, For, Stop
@@ -80,9 +79,6 @@ def test_clients_keep_the_successor_busy_while_the_leader_is_stopped():
     stop = Stop("@leader", start=At(0.5), end=For(4))
     schedule = Schedule(1, FaultPlan((stop,)), seconds=4.5)
 
-    def answered_at_the_end(**settings):
-        history = subject().run(attrs.evolve(schedule, **settings)).history
-        return sum(4.5e9 < (request.return_ns or 0) < 6.5e9 for request in history)
+    history = subject().run(schedule).history
 
-    assert answered_at_the_end(open_loop=True) > 8
-    assert answered_at_the_end(open_loop=False) < 8
+    assert sum(4.5e9 < (request.return_ns or 0) < 6.5e9 for request in history) > 8

@@ -7,7 +7,6 @@ import pytest
 
 from kactors.checking import Cas, Get, Put
 from kactors.testing.stores.registers import Registers
-from kactors.testing.stores.run import StoreSubject
 from kactors.testing.stores.workload import FINAL_CLIENT
 from tests.checking.histories import op
 from tests.testing.stores.test_workloads import SHORT, run, store_of
@@ -144,13 +143,3 @@ def test_a_late_answer_of_a_member_that_has_no_values_yet_is_a_stale_read():
     outcome = run(store_of({"read": read}, members=("m1", "m2")), seed=3, seconds=4.0, burst=1)
 
     assert {finding.id for finding in outcome.findings} == {STALE}
-
-
-@pytest.mark.parametrize("is_earlier_file", [False, True])
-def test_a_lost_write_is_the_stale_read_of_an_earlier_replay_file(is_earlier_file):
-    store = store_of({"write": ignores_overwrites}, promise="durable")
-
-    outcome = run(store, seconds=1.0, fresh_keys=not is_earlier_file)
-
-    assert outcome.symptom == "a lost write"
-    assert StoreSubject(store).has_failure(outcome, "durable: a stale read") == is_earlier_file

@@ -64,7 +64,7 @@ def in_memory(command="sleep 1000", *, lagging=(), **settings):
 
 def schedule(*steps, faults=()):
     steps = tuple(Step(1.0, operation, member, "m3") for operation, member in steps)
-    return Schedule(1, FaultPlan(faults), 2, 2.0, open_loop=True, steps=steps)
+    return Schedule(1, FaultPlan(faults), 2, 2.0, steps=steps)
 
 
 @pytest.mark.reports("operation-not-tested")
@@ -184,11 +184,13 @@ def test_a_stopped_leader_gets_one_read_just_before_it_wakes():
 
     outcome = subject.run(attrs.evolve(schedule(faults=(stop,)), clients=8, late_reads=1))
 
-    assert [round(request.call_ns / 1e9, 4) for request in outcome.history].count(1.75) == 1
+    (stopped_ns,) = outcome.begins_ns.values()
+    seconds = [round((request.call_ns - stopped_ns) / 1e9, 4) for request in outcome.history]
+    assert seconds.count(1.45) == 1
 
 
 def test_random_schedules_keep_two_voters_damage_one_member_and_are_their_replay_files():
-    subject, _ = in_memory(faults=("cut", "corruption", "disk-error", "wipe"))
+    subject, _ = in_memory(faults=("network", "bit-rot", "disk-error", "lose-disk"))
     schedules = [subject.draw(1, number) for number in range(40)]
 
     for drawn in schedules:
@@ -205,11 +207,10 @@ def test_default_faults_damage_no_disk():
     assert not any(damaged_hosts(subject.draw(1, number).plan) for number in range(100))
 
 
-def test_a_replay_file_without_the_newer_fields_keeps_its_clients_and_its_checks():
+def test_a_replay_file_without_the_newer_fields_gets_their_defaults():
     old = Schedule.from_json('{"seed": 1, "clients": 2, "seconds": 2, "faults": {"faults": []}}')
 
-    assert old == Schedule(1, FaultPlan(), 2, 2.0, open_loop=False, processors=1)
-    assert in_memory(lagging=("m3",))[0].run(old).violation is None
+    assert old == Schedule(1, FaultPlan(), 2, 2.0, processors=1)
 
 
 def test_a_step_for_an_unknown_member_is_an_error():

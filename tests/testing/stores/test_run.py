@@ -1,5 +1,6 @@
 """Stores run as they are, and broken promises are found."""
 
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -159,6 +160,9 @@ class StrictClient(Client):
     def read(self, key: str) -> str | None:
         raise BrokenPromise(f"{key} is gone")
 
+    def write(self, key: str, value: str) -> None:
+        pass
+
 
 class MistakenClient(Client):
     """A client that returns bytes."""
@@ -183,7 +187,7 @@ def test_a_promise_that_the_client_checks_ends_the_run() -> None:
     outcome = StoreSubject(store).run(Schedule(1, FaultPlan(), 1))
 
     assert outcome.kind == "client"
-    assert outcome.violation in {"client-0: x is gone", "client-0: y is gone"}
+    assert re.fullmatch(r"client-0: \w+ is gone", outcome.violation or "")
 
 
 def test_a_mistake_in_a_client_is_no_fault_of_the_store() -> None:

@@ -37,7 +37,7 @@ class Client:
         self.answer()
         values[key] = value
 
-STORE = Store(members={{"m1": "sleep 1000"}}, client=Client, faults=("cut",))
+STORE = Store(members={{"m1": "sleep 1000"}}, client=Client, faults=("network",))
 """
 
 
@@ -101,11 +101,11 @@ def test_a_hunt_does_not_pass_after_a_violation_without_faults(store, monkeypatc
 
 
 def test_options_replace_the_faults_of_a_store(store):
-    result = store("--schedule", "0", "--fault", "drift", "--json", "-")
+    result = store("--schedule", "0", "--fault", "clock-drift", "--json", "-")
     unknown = store("--operation", "transfer")
 
     assert result.exit_code == 0, result.output
-    assert named_subject("store.py", ("drift",)).store.faults == ("clock-drift",)
+    assert named_subject("store.py", ("clock-drift",)).store.faults == ("clock-drift",)
     assert unknown.exit_code == 2
     assert "Client has no method 'transfer'" in unknown.output
 

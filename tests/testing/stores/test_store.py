@@ -120,7 +120,7 @@ def test_a_client_may_have_static_methods() -> None:
 
 def test_schedules_have_only_the_faults_that_a_store_names() -> None:
     subject = StoreSubject(
-        Store(members={"a": "x"}, client=EtcdGatewayClient, faults=("power", "cut"))
+        Store(members={"a": "x"}, client=EtcdGatewayClient, faults=("power", "network"))
     )
 
     kinds = {type(fault) for number in range(30) for fault in subject.draw(1, number).plan}

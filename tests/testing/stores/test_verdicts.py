@@ -248,7 +248,7 @@ def test_a_store_whose_backup_never_takes_over_is_inconclusive(store):
 @pytest.mark.slow
 @pytest.mark.reports("promise-broken")
 def test_a_run_goes_on_after_an_accepted_promise(store):
-    run = partial(store, {"values[key] = value": TWO_PROMISES, "cut": "stop"}, "--no-faults")
+    run = partial(store, {"values[key] = value": TWO_PROMISES, "network": "stop"}, "--no-faults")
     (first,) = run()[1]["notices"]
 
     status, body = run("--accept", first["id"])

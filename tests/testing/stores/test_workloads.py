@@ -29,7 +29,7 @@ from kactors.testing.stores.store import WORKLOADS, load_store
 from kactors.transport.latency import Constant
 from tests.testing.installed_servers import needs_servers
 
-SHORT = Schedule(1, FaultPlan(), seconds=3.0, open_loop=True, fresh_keys=True, burst=3)
+SHORT = Schedule(1, FaultPlan(), seconds=3.0, burst=3)
 
 
 def correct_client():
@@ -477,15 +477,14 @@ def test_a_value_that_followers_have_refused_may_be_accepted_by_the_leader(workl
     assert (outcome.findings, outcome.acknowledged > 5) == ([], True)
 
 
-@pytest.mark.parametrize(("fresh_keys", "acknowledger"), [(False, "m2"), (True, "m1")])
-def test_a_failed_cas_names_the_acknowledger_only_in_earlier_replay_files(fresh_keys, acknowledger):
+def test_a_failed_cas_does_not_make_its_member_the_acknowledger():
     store = store_of({"cas": lambda *_: False}, ("m1", "m2"))
 
-    with running(store, attrs.evolve(SHORT, fresh_keys=fresh_keys)) as running_store:
+    with running(store, SHORT) as running_store:
         clients = running_store.clients
         clients.execute("client-0", Connections(store.client), "m2", Cas("x", "old", "new"))
 
-    assert clients.acknowledger == acknowledger
+    assert clients.acknowledger == "m1"
 
 
 def test_half_of_a_workload_is_a_warning():
@@ -497,14 +496,14 @@ def test_half_of_a_workload_is_a_warning():
             pass
 
         def write(self, key, value):
-            raise Refused
+            pass
 
         def append(self):
             pass
 
     store = attrs.evolve(store_of(), client=Client)
 
-    (warning,) = run(store, fresh_keys=False, open_loop=False, seconds=0.1).limits
+    (warning,) = run(store, seconds=0.1).limits
 
     assert (
         warning == "the client has no method read_list, so appends cannot be tested: "

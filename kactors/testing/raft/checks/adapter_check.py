@@ -15,7 +15,6 @@ from kactors.evidence.verdict import Evidence
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Implementation
 from kactors.testing.raft.checks.recovery_phase import Goal
-from kactors.testing.raft.known import summary_of
 from kactors.testing.raft.report.transcript import describe_step
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.schedules.knobs import Knobs
@@ -69,14 +68,13 @@ def hunt_evidence(tested: Implementation, acceptance: Acceptance, writes: float)
     """Return the evidence that a hunt as a whole needs, given its acknowledged writes."""
     evidence = []
     for violation in getattr(tested, "violations", ()):
-        summary = summary_of(violation)
         lack = (
             "no run has repeated a failure of the calibration, the first runs that measure your "
             "Raft and cannot be replayed. Look for the bug in your Raft, make more runs to get a "
             "replay (raise --runs or --max-time), or accept its id if it is known. The failure: "
             f"{violation.finding.with_id}"
         )
-        is_accepted = acceptance.accepts(summary)
+        is_accepted = acceptance.accepts(violation.finding)
         evidence.append(Evidence("calibration-passed", lack, is_accepted, in_every_run=True))
     # A cluster that does nothing is safe, and its liveness may have been left out.
     evidence.append(

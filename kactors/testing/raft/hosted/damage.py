@@ -65,7 +65,7 @@ def consequence(raft: "HostedRaft", outcome: RaftOutcome) -> str:
     for seed in range(1, _TRIES + 1):
         aimed = forgetful_election(max(3, outcome.schedule.knobs.members), seed, term_ms)
         accepted = (*outcome.schedule.accepted, *_HARMLESS)
-        aimed = attrs.evolve(raft.fit(aimed), known=outcome.schedule.known, accepted=accepted)
+        aimed = attrs.evolve(raft.fit(aimed), accepted=accepted)
         result = run(aimed, raft)
         # Without a broken promise in that run, the damage would be that of another mistake.
         if (

@@ -1,4 +1,4 @@
-"""Reads the text beside the diagram of a failure, which was all that earlier releases saved."""
+"""Reads the text beside the diagram of a failure, which is all that the first releases saved."""
 
 import ast
 import re
@@ -11,16 +11,19 @@ import cattrs
 
 from kactors.errors import KactorsError
 from kactors.search.replay_file import BrokenReplayFile, SavedFailure
+from kactors.testing.raft.saved_schedule import saved_kind
 from kactors.testing.raft.schedules.knobs import Knobs
-from kactors.testing.raft.schedules.schedule import Calm, Kind, Moment, RaftFault, Schedule, Target
+from kactors.testing.raft.schedules.schedule import Calm, Moment, RaftFault, Target
 
 _PARTS: Final = re.compile(
     r"^(?P<schedule>Schedule\($.*?^\))$.*^The whole schedule again: (?P<command>[^\n]*)",
     re.MULTILINE | re.DOTALL,
 )
 _NAMES: Final[dict[str, Any]] = {
-    "Fault": RaftFault,
-    **{cls.__name__: cls for cls in (Schedule, Knobs, Kind, Target, Moment, Calm)},
+    # A schedule stays a dictionary of its fields, which are read as those of a replay file.
+    "Schedule": dict,
+    "Fault": RaftFault,  # as printed up to 0.4
+    **{cls.__name__: cls for cls in (RaftFault, Knobs, Target, Moment, Calm)},
 }
 
 
@@ -48,6 +51,8 @@ def _value_of(node: ast.expr) -> Any:
     match node:
         case ast.Call(ast.Name(name), [], keywords):
             return _NAMES[name](**{str(word.arg): _value_of(word.value) for word in keywords})
+        case ast.Attribute(ast.Name("Kind"), member):
+            return saved_kind(member.lower().replace("_", " "))
         case ast.Attribute(ast.Name(name), member):
             return _NAMES[name][member]
         case ast.Tuple(elements):

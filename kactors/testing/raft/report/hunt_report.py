@@ -1,5 +1,6 @@
 """The result of ``kactors raft hunt``, as JSON and as text."""
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from itertools import count, groupby
 from typing import Any, Final
@@ -13,14 +14,13 @@ from kactors.faults.injector import Counts
 from kactors.search.campaign import Campaign
 from kactors.search.overruns import in_time
 from kactors.search.runner import Runner
-from kactors.search.subject_hunt import FailedSchedule, rules_for, untested_faults, verdict_text
+from kactors.search.subject_hunt import FailedSchedule, untested_faults, verdict_text
 from kactors.testing.raft.adapters.load import load_implementation
 from kactors.testing.raft.adapters.protocol import Capability
 from kactors.testing.raft.adapters.traits import traits_of
 from kactors.testing.raft.checks.adapter_check import hunt_evidence, untested_sizes
 from kactors.testing.raft.checks.coverage import possible_states
 from kactors.testing.raft.hosted.implementation import HostedRaft
-from kactors.testing.raft.known import KnownText, acceptance_of
 from kactors.testing.raft.run import RaftOutcome, run_evidence
 from kactors.testing.raft.schedules.schedule import Kind
 from kactors.testing.raft.source import RaftSource
@@ -81,18 +81,15 @@ def conclude(
 ) -> tuple[dict[str, Any], Judgement]:
     """Return the JSON object and the verdict of a hunt.
 
-    Afterwards the campaign counts its faults by their labels, for the reports that people read.
-
     Args:
         checks: the outcomes of the first checks.
     """
     scope = source.scope
     tests_all = not (source.implementation or scope.specification or scope.faults)
-    body = as_json(campaign, runner, runs, explanation, tests_all=tests_all, known=scope.known)
+    body = as_json(campaign, runner, runs, explanation, tests_all=tests_all)
     tested = load_implementation(source.implementation)
     has_meanings = bool(traits_of(tested)) and hasattr(tested, "meaning")
     body |= states_json(campaign, tested.capabilities, has_meanings=has_meanings)
-    campaign.faults = {Kind(kind).label: counts for kind, counts in campaign.faults.items()}
     unplanned = (kind for kind in scope.faults if not body["faults"][kind.value]["armed"])
     silent = (*map(Kind, body["never_felt"]), *unplanned)
     labels = [kind.label for kind in silent if source.can_affect(kind)]
@@ -107,22 +104,9 @@ def conclude(
         )
         warnings.append(Notice("too-few-schedules", text))
     campaign.passed_over += [finding for check in checks for finding in check.accepted_findings]
-    known = acceptance_of((), scope.known)
-    if not (runner.has_stopped or runner.interrupted):
-        warnings += known.unused(campaign.passed_over, ())
     evidence = [needed for check in checks for needed in run_evidence(check)]
-    evidence += hunt_evidence(tested, runner.acceptance.plus(known.rules), body["acknowledged"])
-    violations = (failure.run.finding for failure in campaign.failures.values())
-    runner.acceptance = runner.acceptance.plus(rules_for(campaign.passed_over, violations))
+    evidence += hunt_evidence(tested, runner.acceptance, body["acknowledged"])
     return body, runner.judge(campaign, warnings, evidence)
-
-
-def _runs_with(campaign: Campaign, known: KnownText) -> int:
-    """Return the number of runs that have gone on after a known failure."""
-    return sum(
-        any(known.matches(finding, "finding") for finding in result.accepted)
-        for result in campaign.results
-    )
 
 
 def as_json(
@@ -132,7 +116,6 @@ def as_json(
     explanation: str,
     *,
     tests_all: bool,
-    known: Iterable[str] = (),
 ) -> dict[str, Any]:
     """Return the JSON object of ``--json``.
 
@@ -142,11 +125,11 @@ def as_json(
         explanation: the explanation of the failure with its commands; may be empty.
         tests_all: every kind of fault is expected to have an effect. Another implementation may
             not offer all.
-        known: the texts of ``--known``.
     """
     failure = next(iter(campaign.failures.values()), None)
     cpu_s = campaign.sums.get("cpu_s", 0.0)
     faults = {kind.value: campaign.faults.get(kind.value, Counts(0, 0, 0)) for kind in Kind}
+    known = Counter(finding.id for result in campaign.results for finding in result.accepted)
     return {
         "schedules": campaign.runs,
         "schedules_requested": schedules,
@@ -167,7 +150,7 @@ def as_json(
             for kind, counts in faults.items()
             if not counts.felt and (tests_all or counts.armed)
         ],
-        "known": {text: _runs_with(campaign, KnownText(text)) for text in known},
+        "known": dict(known),
         "interrupted": runner.interrupted,
         "out_of_time": runner.out_of_time,
         "lost": _ranges(number for _, number in runner.lost),
@@ -217,13 +200,13 @@ def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str
         f"Client requests answered: {body['acknowledged']:,} writes, {body['served']:,} reads"
     )
     lines.extend(
-        f"Ignored as known in {count:,} of {counted(body['schedules'], 'schedule')}: {text}"
-        for text, count in body["known"].items()
+        f"Ignored as known in {count:,} of {counted(body['schedules'], 'schedule')}: {known}"
+        for known, count in body["known"].items()
     )
     if any(counts["armed"] for counts in body["faults"].values()):
         lines.append(f"{'FAULT':22}{'PLANNED':>9}{'INJECTED':>10}{'EFFECTIVE':>11}")
     lines.extend(
-        f"{Kind(kind).label:22}{counts['armed']:9}{counts['fired']:10}{counts['felt']:11}"
+        f"{kind:22}{counts['armed']:9}{counts['fired']:10}{counts['felt']:11}"
         for kind, counts in body["faults"].items()
         if counts["armed"]
     )

@@ -25,46 +25,45 @@ class _Named(Enum):
 class Kind(_Named):
     """The kind of a fault. Each ends after its span.
 
-    The names are those of `kactors.faults.names`. The values are the keys in JSON and replay files,
-    and are shown nowhere else.
+    The values are the names in ``--fault``, in reports and in replay files.
     """
 
     #: The process ends; the operating system still writes its buffered data.
-    REBOOT = "crash"
+    REBOOT = "reboot"
     #: The power fails for the span; only a part of the unsynced writes is on the disk afterwards.
-    LONG_BOUNCE = "power loss"
+    LONG_BOUNCE = "long-bounce"
     #: As a long bounce, but after a few more of the small steps between taking and applying.
-    BOUNCE_AT_STEP = "crash at step"
+    BOUNCE_AT_STEP = "bounce-at-step"
     #: The power fails in the midst of the target's next write of several records, within the span.
-    TORN_WRITE = "torn write"
+    TORN_WRITE = "torn-write"
     #: The power fails, and is back at once.
     BOUNCE = "bounce"
     #: The power fails everywhere, and all are back within the span.
-    BOUNCE_ALL = "bounce all"
+    BOUNCE_ALL = "bounce-all"
     #: The disk is lost; the member comes back with an empty one.
-    LOSE_DISK = "wipe"
+    LOSE_DISK = "lose-disk"
     #: Nothing happens in the process; then everything at once, ticks first.
     PAUSE = "pause"
     #: The clock runs slower or faster.
-    CLOCK_DRIFT = "drift"
+    CLOCK_DRIFT = "clock-drift"
     #: The clock jumps ahead by an election timeout or two.
-    CLOCK_JUMP = "rush"
+    CLOCK_JUMP = "clock-jump"
     #: Writes take much longer.
-    SLOW_DISK = "slow disk"
+    SLOW_DISK = "slow-disk"
     #: No write is durable before the span is over.
-    STALLED_DISK = "stall disk"
+    STALLED_DISK = "stalled-disk"
     #: No member reaches the target, and it reaches none.
     ISOLATE = "isolate"
     #: As isolate, but one companion stays with the target.
-    ISOLATE_PAIR = "isolate pair"
+    ISOLATE_PAIR = "isolate-pair"
     #: Commands reach the target just as it is isolated.
-    PROPOSE_AND_ISOLATE = "propose and isolate"
+    PROPOSE_AND_ISOLATE = "propose-and-isolate"
     #: The target receives no messages.
     DEAF = "deaf"
     #: No member receives the target's messages.
     MUTE = "mute"
     #: One link is cut, one way or both.
-    CUT = "cut link"
+    CUT = "cut"
     #: Two halves.
     PARTITION = "partition"
     #: Two halves, and one member that reaches both.
@@ -72,15 +71,15 @@ class Kind(_Named):
     #: Each member reaches only its two neighbours.
     RING = "ring"
     #: Links are held one after the other, and released in another order.
-    SWIZZLE_CLOG = "swizzle"
+    SWIZZLE_CLOG = "swizzle-clog"
     #: The messages from and to the target are held, and delivered afterwards.
-    CLOG = "hold"
+    CLOG = "clog"
     #: Messages of long ago come again.
     REPLAY = "replay"
     #: Many messages are lost.
-    LOSS = "lossy"
+    LOSS = "loss"
     #: Many messages come twice, and late.
-    DUPLICATE = "echo"
+    DUPLICATE = "duplicate"
     #: The members are changed.
     CHANGE = "change"
     #: Leadership is handed over to the target.
@@ -92,21 +91,21 @@ class Kind(_Named):
     #: All cuts and holds end, and all members are up.
     HEAL = "heal"
     #: The power fails at a majority that includes the target.
-    BOUNCE_MAJORITY = "bounce majority"
+    BOUNCE_MAJORITY = "bounce-majority"
     #: The process is stopped while its kernel buffers; on waking, input races with the timers.
     STOP = "stop"
     #: The clock jumps back, so that no tick comes during the span.
-    CLOCK_BACK = "clock back"
+    CLOCK_BACK = "clock-back"
     #: Writes fail; at the first one the member stops, and it is back after the span.
-    DISK_ERROR = "disk error"
+    DISK_ERROR = "disk-error"
     #: The target restarts and finds damaged data: an incomplete snapshot, or else its whole disk.
-    BIT_ROT = "corruption"
+    BIT_ROT = "bit-rot"
     #: The messages of the target that are under way are lost.
     DROP = "drop"
     #: The leader is asked for any change of the members, also a pointless or an invalid one.
-    ANY_CHANGE = "any change"
+    ANY_CHANGE = "any-change"
     #: The target is asked to transfer leadership to any member, also one that cannot lead.
-    ANY_TRANSFER = "any transfer"
+    ANY_TRANSFER = "any-transfer"
     #: Clients read from every member at once.
     READS = "reads"
     #: The target is given several commands at once, some of them empty or large.
@@ -114,25 +113,10 @@ class Kind(_Named):
     #: The target's driver tells it to campaign, to forget its leader, or that a member is silent.
     HINT = "hint"
 
-    # The earlier names, as aliases.
-    CRASH = REBOOT
-    POWER_LOSS = LONG_BOUNCE
-    CRASH_AT_STEP = BOUNCE_AT_STEP
-    WIPE = LOSE_DISK
-    DRIFT = CLOCK_DRIFT
-    RUSH = CLOCK_JUMP
-    STALL_DISK = STALLED_DISK
-    CUT_LINK = CUT
-    SWIZZLE = SWIZZLE_CLOG
-    HOLD = CLOG
-    LOSSY = LOSS
-    ECHO = DUPLICATE
-    CORRUPTION = BIT_ROT
-
     @property
     def label(self) -> str:
         """The name in reports and in ``--fault``."""
-        return self.name.lower().replace("_", "-")
+        return self.value
 
 
 class Target(_Named):
@@ -214,24 +198,18 @@ class RaftFault:
     when: Moment | None = None
 
     def __repr__(self) -> str:
-        return short_repr(self).removeprefix("Raft")
+        return short_repr(self)
 
 
-#: The short name by which faults are printed, also in stored transcripts and in JSON.
-Fault = RaftFault
-
-
-def known_texts(texts: Iterable[str]) -> tuple[str, ...]:
-    """Return the texts of known failures without repetitions; a string is one text.
+def accepted_ids(ids: Iterable[str]) -> tuple[str, ...]:
+    """Return the ids of accepted findings without repetitions; a string is one id.
 
     Raises:
-        InvalidSchedule: a text is empty.
+        InvalidSchedule: an id is empty.
     """
-    unique = (texts,) if isinstance(texts, str) else tuple(dict.fromkeys(texts))
-    if not all(text.strip() for text in unique):
-        raise InvalidSchedule(
-            "an empty text would match every failure: give a part of a rule, or an exception's name"
-        )
+    unique = (ids,) if isinstance(ids, str) else tuple(dict.fromkeys(ids))
+    if not all(value.strip() for value in unique):
+        raise InvalidSchedule("an accepted id is empty: copy it from the report of the failure")
     return unique
 
 
@@ -248,14 +226,12 @@ class Schedule:
         seed: the seed for everything that the schedule does not specify: delays, losses and
             timeouts.
         specification: compare each step with etcd/raft's TLA+ specification, too.
-        known: texts of failures that do not fail the run. Each is a part of a violated rule, or of
-            the name, the message or the place of an exception.
         timing: for a Raft with its own I/O, the races that the seed explores, as for
             `kactors.actors.World`.
-        accepted: the values of ``--accept``; the run goes on after these findings, too.
+        accepted: the values of ``--accept``; the run goes on after these findings.
 
     Raises:
-        InvalidSchedule: a text in ``known`` or ``accepted`` is empty.
+        InvalidSchedule: an id in ``accepted`` is empty.
 
     Example:
         >>> from kactors.testing.raft import Kind, RaftFault, Schedule, survives
@@ -271,9 +247,8 @@ class Schedule:
     wind_down_ms: int = 1000
     seed: int = 0
     specification: bool = False
-    known: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
     timing: TimingName = "ideal"
-    accepted: tuple[str, ...] = attrs.field(default=(), converter=known_texts)
+    accepted: tuple[str, ...] = attrs.field(default=(), converter=accepted_ids)
 
     @property
     def chaos_ms(self) -> int:
@@ -291,10 +266,8 @@ class Schedule:
             lines.append(f"    knobs={self.knobs!r},")
         if self.faults:
             lines.append(f"    faults=(\n{faults}    ),")
-        rest = attrs.evolve(self, knobs=Knobs(), faults=(), known=(), accepted=())
+        rest = attrs.evolve(self, knobs=Knobs(), faults=(), accepted=())
         lines.extend(f"    {part}," for part in short_repr(rest)[9:-1].split(", ") if part)
-        if self.known:
-            lines.append(f"    known={self.known!r},")
         if self.accepted:
             lines.append(f"    accepted={self.accepted!r},")
         return "\n".join((*lines, ")"))

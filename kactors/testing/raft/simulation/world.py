@@ -25,7 +25,6 @@ from kactors.testing.raft.adapters.protocol import Implementation
 from kactors.testing.raft.checks.coverage import Coverage
 from kactors.testing.raft.checks.rules import Rulebook
 from kactors.testing.raft.errors import EndlessMessages, HarnessError
-from kactors.testing.raft.known import KnownText, summary_of
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Effect, Moment, Tally
 from kactors.testing.raft.simulation.clients import Clients
@@ -91,8 +90,7 @@ class World:
         unfinished: the reason why the run has ended early without a verdict; empty if it has not.
         undecided: the parts of the clients' history that were too hard to check.
         acceptance: the violations after which the run goes on.
-        accepted: the first of them for each id and each rule that has accepted it.
-        ignored: 1 for each text of `Schedule.known` that has matched.
+        accepted: the first of them for each id.
     """
 
     def __init__(
@@ -119,8 +117,7 @@ class World:
         self.unfinished = ""
         self.undecided = 0
         self.acceptance = NOTHING_ACCEPTED
-        self.accepted: dict[tuple[str, str], Violation] = {}
-        self.ignored: dict[str, int] = {}
+        self.accepted: dict[str, Violation] = {}
         self._last_ignored: Violation | None = None
         self.observer.excuses = self.rulebook.excuses = self._passes_over
         self._timeout_ns = knobs.election_ticks * knobs.tick_ms * _MS
@@ -284,22 +281,14 @@ class World:
 
     def _ignores(self, violation: Violation) -> bool:
         """Return whether a violation is accepted, and record it if so."""
-        summary = summary_of(violation)
-        rules = [rule for rule in self.acceptance.rules if rule.matches(summary, "finding")]
-        for rule in rules:
-            self.accepted.setdefault((summary.id, rule.value), violation)
-            if isinstance(rule, KnownText):
-                self.ignored[rule.value] = 1
-                text = (
-                    f"failures that match {rule.value!r} were ignored as known; a later failure of "
-                    "the same run may be a consequence. "
-                    "Remove it from --known or `known` once it is fixed"
-                )
-                self.warn(Notice("ignored-as-known", text, known=rule.value))
-        if rules and violation != self._last_ignored:
+        finding = violation.finding
+        if not self.acceptance.accepts(finding):
+            return False
+        self.accepted.setdefault(finding.id, violation)
+        if violation != self._last_ignored:
             self._last_ignored = violation
             self.note(violation.member, "ignored", f"Ignored as known: {violation.text}")
-        return bool(rules)
+        return True
 
     def warn(self, warning: Notice) -> None:
         """Record something that the run cannot check."""

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import attrs
 import pytest
 
-from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, run
+from kactors.testing.raft import Calm, Kind, Knobs, RaftFault, Schedule, run
 from kactors.testing.raft.adapters.load import NoImplementation
 from kactors.testing.raft.hosted.state import LogShape, entries_of
 from kactors.testing.raft.hosted.world import HostedWorld
@@ -271,6 +271,6 @@ STATE = {"commit_index": lambda node: Number(node.commit_index)}
 
 @pytest.mark.slow
 def test_a_disconnection_that_outlasts_its_run_is_effective(tmp_path, monkeypatch):
-    schedule = attrs.evolve(CALM, faults=(Fault(Kind.ISOLATE, span_ms=9000),), wind_down_ms=500)
+    schedule = attrs.evolve(CALM, faults=(RaftFault(Kind.ISOLATE, span_ms=9000),), wind_down_ms=500)
 
     assert run(schedule, load_variant(tmp_path, monkeypatch)).tally.counts[Kind.ISOLATE].felt == 1

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from kactors.testing.raft import Calm, Fault, Kind, Moment, Schedule, Target, explain, run
+from kactors.testing.raft import Calm, Kind, Moment, RaftFault, Schedule, Target, explain, run
 from kactors.testing.raft.checks.adapter_check import first_checks
 from tests.testing.raft.hosted.variants import FORGETS, MISTAKES, load_variant
 
 pytestmark = pytest.mark.slow
 
-BLACKOUT = (Fault(Kind.BOUNCE_ALL),)
+BLACKOUT = (RaftFault(Kind.BOUNCE_ALL),)
 #: A further file, which is never synced and never read.
 DIARY = (
     "draft = self",
@@ -83,7 +83,7 @@ def test_a_lost_vote_names_its_own_line_and_not_that_of_the_term(tmp_path, monke
     )
     raft = load_variant(tmp_path, monkeypatch, FORGETS["vote"], term_last)
 
-    text = opening(raft, tmp_path, (Fault(Kind.BOUNCE, Target.MOST_BEHIND),))
+    text = opening(raft, tmp_path, (RaftFault(Kind.BOUNCE, Target.MOST_BEHIND),))
 
     assert text.splitlines()[1] == "    self.voted_for = candidate"
 
@@ -91,7 +91,7 @@ def test_a_lost_vote_names_its_own_line_and_not_that_of_the_term(tmp_path, monke
 def test_an_entry_that_is_never_saved_names_the_line_that_took_it(tmp_path, monkeypatch):
     raft = load_variant(tmp_path, monkeypatch, MISTAKES["entries not saved"])
 
-    text = opening(raft, tmp_path, (Fault(Kind.BOUNCE, Target.MOST_BEHIND),))
+    text = opening(raft, tmp_path, (RaftFault(Kind.BOUNCE, Target.MOST_BEHIND),))
 
     assert place(raft, "self.log[start:] = entries") in text
     assert "reached no file" in text
@@ -101,7 +101,7 @@ def test_a_term_that_goes_back_names_the_line_that_set_it(tmp_path, monkeypatch)
     adopts = ("        self.see(term)\n", "        self.see(term)\n        self.term = term\n")
     raft = load_variant(tmp_path, monkeypatch, adopts)
 
-    text = opening(raft, tmp_path, (Fault(Kind.ISOLATE, span_ms=1500),), wind_down_ms=2500)
+    text = opening(raft, tmp_path, (RaftFault(Kind.ISOLATE, span_ms=1500),), wind_down_ms=2500)
 
     assert "set its term back to 1" in text
     assert text.endswith(f"{place(raft, 'self.term = term')}:\n    self.term = term")
@@ -129,7 +129,7 @@ def test_a_truncated_log_names_the_line_that_cut_it(tmp_path, monkeypatch):
     """A follower keeps only what it knows to be committed after the first term."""
     cut = "if self.term > 1 and self.role != 'leader': del self.log[self.commit_index :]"
     raft = load_variant(tmp_path, monkeypatch, ("draft = self", f"{cut}\n        draft = self"))
-    leader_dies = (Fault(Kind.LONG_BOUNCE, span_ms=5000, when=Moment.COMMIT),)
+    leader_dies = (RaftFault(Kind.LONG_BOUNCE, span_ms=5000, when=Moment.COMMIT),)
 
     text = opening(raft, tmp_path, leader_dies, wind_down_ms=2000)
 

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, run
+from kactors.testing.raft import Calm, Kind, Knobs, RaftFault, Schedule, run
 from kactors.testing.raft.hosted.implementation import HostedRaft
 from kactors.testing.raft.hosted.world import HostedWorld
 from kactors.testing.raft.source import RaftSource
@@ -20,7 +20,7 @@ pytestmark = [
 
 RESTARTS = Schedule(
     Knobs(members=3),
-    (Fault(Kind.BOUNCE_ALL), Fault(Kind.BOUNCE, after_ms=1500)),
+    (RaftFault(Kind.BOUNCE_ALL), RaftFault(Kind.BOUNCE, after_ms=1500)),
     calm=Calm.NONE,
     warm_up_ms=1500,
 )

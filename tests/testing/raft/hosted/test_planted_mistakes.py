@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Scope, explain, hunt, run, shrink
+from kactors.testing.raft import Kind, Knobs, RaftFault, Schedule, Scope, explain, hunt, run, shrink
 from kactors.testing.raft.simulation.world import Conduct
 from tests.seeds import usually
 from tests.testing.raft.hosted.variants import MEASURED, MISTAKES, load_variant, write_variant
@@ -46,7 +46,7 @@ def test_a_hunt_finds_the_mistake(tmp_path, monkeypatch, mistake, first, rule):
 
 def test_a_rename_without_a_sync_of_the_folder_loses_committed_entries(tmp_path, monkeypatch):
     raft = load_variant(tmp_path, monkeypatch, MISTAKES["no fsync of the folder"])
-    schedules = (Schedule(faults=(Fault(Kind.BOUNCE_ALL),), seed=seed) for seed in range(9))
+    schedules = (Schedule(faults=(RaftFault(Kind.BOUNCE_ALL),), seed=seed) for seed in range(9))
 
     violation = next(filter(None, (run(schedule, raft).violation for schedule in schedules)))
 
@@ -75,7 +75,7 @@ def test_a_forgotten_vote_is_named_before_it_makes_a_second_leader(tmp_path, mon
             "self.term, self.voted_for, self.log = 0, None, []",
         ),
     )
-    bounce = Fault(Kind.BOUNCE_ALL)
+    bounce = RaftFault(Kind.BOUNCE_ALL)
 
     runs = (run(Schedule(Knobs(load_ms=0), (bounce,), seed=seed), raft) for seed in range(9))
     texts = (outcome.violation.text for outcome in runs if outcome.violation)
@@ -87,7 +87,7 @@ def test_a_confirmed_write_that_is_lost_is_found_without_reads(tmp_path, monkeyp
     raft = load_variant(
         tmp_path, monkeypatch, MISTAKES["answer before the commit"], glue="del read"
     )
-    lose = Fault(Kind.PROPOSE_AND_ISOLATE, span_ms=4000)
+    lose = RaftFault(Kind.PROPOSE_AND_ISOLATE, span_ms=4000)
 
     violation = run(Schedule(faults=(lose,), wind_down_ms=4000), raft).violation
 
@@ -109,7 +109,7 @@ async def read(node, key):
 @pytest.mark.parametrize(("clock", "is_stale"), [("time.time", True), ("time.monotonic", False)])
 def test_only_a_lease_on_the_wall_clock_outlives_its_leader(tmp_path, monkeypatch, clock, is_stale):
     raft = load_variant(tmp_path, monkeypatch, glue=LEASE.format(clock=clock))
-    faults = (Fault(Kind.CLOCK_BACK, span_ms=9000), Fault(Kind.ISOLATE, span_ms=5000))
+    faults = (RaftFault(Kind.CLOCK_BACK, span_ms=9000), RaftFault(Kind.ISOLATE, span_ms=5000))
     schedule = Schedule(Knobs(load_ms=100), faults, warm_up_ms=2000, wind_down_ms=4000)
 
     violation = run(schedule, raft).violation
@@ -120,7 +120,11 @@ def test_only_a_lease_on_the_wall_clock_outlives_its_leader(tmp_path, monkeypatc
 
 def test_a_missing_fsync_shrinks_to_one_fault_and_shows_the_traceback(tmp_path, monkeypatch):
     raft = load_variant(tmp_path, monkeypatch, MISTAKES["no fsync"])
-    faults = (Fault(Kind.ISOLATE, span_ms=300), Fault(Kind.BOUNCE_ALL), Fault(Kind.PAUSE))
+    faults = (
+        RaftFault(Kind.ISOLATE, span_ms=300),
+        RaftFault(Kind.BOUNCE_ALL),
+        RaftFault(Kind.PAUSE),
+    )
 
     smallest = shrink(Schedule(faults=faults, warm_up_ms=1500), raft, runs=8, scope=THREE)
     text = str(explain(smallest, raft, pages=tmp_path))
@@ -176,7 +180,7 @@ def log(node):
 STATE = {"log": log}
 """
     raft = load_variant(tmp_path, monkeypatch, glue=glue)
-    faults = (Fault(Kind.PROPOSE_AND_ISOLATE, span_ms=2000),)
+    faults = (RaftFault(Kind.PROPOSE_AND_ISOLATE, span_ms=2000),)
 
     violation = run(Schedule(faults=faults, warm_up_ms=3000), raft).violation
 

@@ -3,7 +3,17 @@
 import attrs
 import pytest
 
-from kactors.testing.raft import Calm, Fault, Kind, Knobs, Moment, Schedule, Target, explain, run
+from kactors.testing.raft import (
+    Calm,
+    Kind,
+    Knobs,
+    Moment,
+    RaftFault,
+    Schedule,
+    Target,
+    explain,
+    run,
+)
 from kactors.testing.raft.hosted.damage import forgetful_election
 from kactors.testing.raft.hosted.promises import Durability
 from tests.seeds import usually
@@ -12,7 +22,7 @@ from tests.testing.raft.hosted.variants import FORGETS, MISTAKES, NO_FAILOVER, S
 pytestmark = pytest.mark.slow
 
 FOLLOWER_RESTARTS = Schedule(
-    faults=(Fault(Kind.REBOOT, Target.LAST_VOTER),), warm_up_ms=1500, calm=Calm.NONE
+    faults=(RaftFault(Kind.REBOOT, Target.LAST_VOTER),), warm_up_ms=1500, calm=Calm.NONE
 )
 
 
@@ -52,9 +62,9 @@ def test_a_term_that_is_not_read_yet_is_not_taken_for_term_zero(tmp_path, monkey
     glue, *replacements = STYLES["a term of None, and then of -1"]
     raft = load_variant(tmp_path, monkeypatch, *replacements, glue=glue)
     faults = (
-        Fault(Kind.ISOLATE, span_ms=1500),
-        Fault(Kind.DROP, after_ms=1400),
-        Fault(Kind.BOUNCE_ALL, after_ms=1600),
+        RaftFault(Kind.ISOLATE, span_ms=1500),
+        RaftFault(Kind.DROP, after_ms=1400),
+        RaftFault(Kind.BOUNCE_ALL, after_ms=1600),
     )
 
     assert run(Schedule(faults=faults, warm_up_ms=1500, seed=1), raft).violation is None
@@ -64,7 +74,7 @@ def test_a_term_that_is_not_read_yet_is_not_taken_for_term_zero(tmp_path, monkey
 def test_a_term_is_a_promise_even_if_votes_are_not_observed(tmp_path, monkeypatch):
     stale = ("self.term, self.voted_for, self.log]", "min(self.term, 1), self.voted_for, self.log]")
     raft = load_variant(tmp_path, monkeypatch, stale, glue="STATE = {'vote': None}")
-    faults = (Fault(Kind.ISOLATE, span_ms=1500), Fault(Kind.BOUNCE_ALL, after_ms=2500))
+    faults = (RaftFault(Kind.ISOLATE, span_ms=1500), RaftFault(Kind.BOUNCE_ALL, after_ms=2500))
 
     violation = run(Schedule(faults=faults, warm_up_ms=1500), raft).violation
 
@@ -164,9 +174,9 @@ def test_a_member_that_keeps_its_promises_passes(tmp_path, monkeypatch, style):
     glue, *replacements = LEGAL[style]
     raft = load_variant(tmp_path, monkeypatch, *replacements, glue=glue)
     faults = (
-        Fault(Kind.BOUNCE, Target.LAST_VOTER, when=Moment.VOTE),
-        Fault(Kind.STALLED_DISK, Target.MOST_AHEAD, after_ms=2000, span_ms=900),
-        Fault(Kind.BOUNCE_ALL, after_ms=800),
+        RaftFault(Kind.BOUNCE, Target.LAST_VOTER, when=Moment.VOTE),
+        RaftFault(Kind.STALLED_DISK, Target.MOST_AHEAD, after_ms=2000, span_ms=900),
+        RaftFault(Kind.BOUNCE_ALL, after_ms=800),
     )
 
     for seed in range(usually(1, nightly=10)):
@@ -178,10 +188,10 @@ def test_a_member_that_keeps_its_promises_passes(tmp_path, monkeypatch, style):
 def test_an_answer_counts_for_a_quorum_before_its_sender_has_read_its_files(tmp_path, monkeypatch):
     raft = load_variant(tmp_path, monkeypatch, glue=_LATE_LOAD)
     faults = (
-        Fault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=9000),
-        Fault(Kind.BURST),
-        Fault(Kind.CLOG, after_ms=7, span_ms=100, pick=1),
-        Fault(Kind.REBOOT, Target.MOST_AHEAD, after_ms=30),
+        RaftFault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=9000),
+        RaftFault(Kind.BURST),
+        RaftFault(Kind.CLOG, after_ms=7, span_ms=100, pick=1),
+        RaftFault(Kind.REBOOT, Target.MOST_AHEAD, after_ms=30),
     )
     schedule = Schedule(Knobs(load_ms=0), faults, Calm.NONE, 2000, wind_down_ms=300, seed=4)
 
@@ -192,9 +202,9 @@ def test_a_shorter_log_counts_for_a_quorum_while_its_member_is_still_busy(tmp_pa
     saves_again = "; writer.close(); await writer.wait_closed(); self.save()"
     raft = load_variant(tmp_path, monkeypatch, (_ANSWER, _ANSWER + saves_again))
     faults = (
-        Fault(Kind.ISOLATE, span_ms=1200),
-        Fault(Kind.BURST),
-        Fault(Kind.ISOLATE, Target.MOST_BEHIND, when=Moment.ELECTION, span_ms=9000),
+        RaftFault(Kind.ISOLATE, span_ms=1200),
+        RaftFault(Kind.BURST),
+        RaftFault(Kind.ISOLATE, Target.MOST_BEHIND, when=Moment.ELECTION, span_ms=9000),
     )
     schedule = Schedule(Knobs(load_ms=0, sync_ms=5), faults, Calm.NONE, 1200, wind_down_ms=2500)
 
@@ -223,7 +233,7 @@ def test_a_term_is_not_promised_by_a_message_to_another_follower(tmp_path, monke
     names_leader = LEGAL["shows its leader as its vote, and does not save that"][1:3]
     never_campaigns = NO_FAILOVER[0], NO_FAILOVER[0].replace(":", ' and self.address[-1] != "5":')
     raft = load_variant(tmp_path, monkeypatch, *names_leader, never_campaigns, glue=_LISTENS)
-    faults = (Fault(Kind.ISOLATE, span_ms=1500), Fault(Kind.BOUNCE_ALL, after_ms=2500))
+    faults = (RaftFault(Kind.ISOLATE, span_ms=1500), RaftFault(Kind.BOUNCE_ALL, after_ms=2500))
     schedule = Schedule(Knobs(members=5), faults, Calm.NONE, warm_up_ms=1500, wind_down_ms=1000)
 
     outcome = run(schedule, raft)

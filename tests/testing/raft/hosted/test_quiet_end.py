@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.testing.raft import Calm, Fault, Kind, Knobs, Schedule, Target, nth_schedule, run
+from kactors.testing.raft import Calm, Kind, Knobs, RaftFault, Schedule, Target, nth_schedule, run
 from kactors.testing.raft.checks.recovery_phase import Goal
 from kactors.testing.raft.source import RaftSource
 from kactors.testing.raft.subject import AIMED
@@ -10,7 +10,7 @@ from tests.testing.raft.hosted.variants import STYLES, load_variant
 
 pytestmark = pytest.mark.slow
 
-_MISSED_WRITES = Fault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=200), Fault(Kind.BURST)
+_MISSED_WRITES = RaftFault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=200), RaftFault(Kind.BURST)
 QUIET = Schedule(Knobs(load_ms=0), _MISSED_WRITES, Calm.QUIET, wind_down_ms=0)
 
 _TIMED_OUT = "            except TimeoutError:\n"
@@ -69,7 +69,7 @@ def after(*faults, calm=Calm.QUIET):
 
 def isolation(target):
     """Return faults that keep a member isolated until elections have begun."""
-    return Fault(Kind.ISOLATE, target, span_ms=60_000), Fault(Kind.DROP, after_ms=4000)
+    return RaftFault(Kind.ISOLATE, target, span_ms=60_000), RaftFault(Kind.DROP, after_ms=4000)
 
 
 @pytest.mark.parametrize("glue", ["", "STATE = {'term': None}", "STATE = {'role': None}"])
@@ -85,7 +85,7 @@ def test_a_member_with_other_entries_lacks_the_leaders_last_one(tmp_path, monkey
     raft = load_variant(tmp_path, monkeypatch, *_NO_RETRIES)
     isolate, wait = isolation(Target.LEADER)
 
-    violation = run(raft.fit(after(isolate, Fault(Kind.BURST), wait)), raft).violation
+    violation = run(raft.fit(after(isolate, RaftFault(Kind.BURST), wait)), raft).violation
 
     assert "did not get the last entry" in violation.text
 
@@ -93,7 +93,7 @@ def test_a_member_with_other_entries_lacks_the_leaders_last_one(tmp_path, monkey
 def test_an_entry_that_a_leader_appends_after_its_election_has_to_arrive(tmp_path, monkeypatch):
     correct = load_variant(tmp_path, monkeypatch, *_LATE_ENTRY)
     lazy = load_variant(tmp_path, monkeypatch, *_LATE_ENTRY, _SENDS_ONLY_WRITES, glue="del read")
-    schedule = after(Fault(Kind.BOUNCE_ALL))
+    schedule = after(RaftFault(Kind.BOUNCE_ALL))
 
     assert run(correct.fit(schedule), correct).violation is None
     assert "did not get the last entry" in run(lazy.fit(schedule), lazy).violation.text

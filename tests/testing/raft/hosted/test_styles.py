@@ -17,7 +17,7 @@ from hypothesis.stateful import run_state_machine_as_test
 from kactors.search.campaign import Campaign
 from kactors.search.run_summary import run_of
 from kactors.search.runner import Runner
-from kactors.testing.raft import PROFILES, Calm, Fault, Kind, Knobs, RaftMachine, Schedule, run
+from kactors.testing.raft import PROFILES, Calm, Kind, Knobs, RaftFault, RaftMachine, Schedule, run
 from kactors.testing.raft.adapters.load import NoImplementation
 from kactors.testing.raft.hosted.glue import command_text, commands_in
 from kactors.testing.raft.hosted.network import readable
@@ -34,10 +34,10 @@ pytestmark = pytest.mark.filterwarnings("ignore::kactors.testing.raft.NotChecked
 
 STORM = Schedule(
     faults=(
-        Fault(Kind.PROPOSE_AND_ISOLATE, span_ms=2000),
-        Fault(Kind.DUPLICATE, span_ms=2000),
-        Fault(Kind.BOUNCE, after_ms=2500),
-        Fault(Kind.DROP, after_ms=1500),
+        RaftFault(Kind.PROPOSE_AND_ISOLATE, span_ms=2000),
+        RaftFault(Kind.DUPLICATE, span_ms=2000),
+        RaftFault(Kind.BOUNCE, after_ms=2500),
+        RaftFault(Kind.DROP, after_ms=1500),
     ),
     warm_up_ms=2000,
 )
@@ -135,7 +135,7 @@ def test_a_late_import_may_probe_for_a_call(tmp_path, monkeypatch, caught, warni
     late = ("if term > self.term:", "if term > self.term and (term < 2 or __import__('probing')):")
     raft = load_variant(tmp_path, monkeypatch, late, glue="ELECTION_TIMEOUT = 0.5")
 
-    outcome = run(Schedule(faults=(Fault(Kind.ISOLATE, span_ms=1500),), warm_up_ms=1000), raft)
+    outcome = run(Schedule(faults=(RaftFault(Kind.ISOLATE, span_ms=1500),), warm_up_ms=1000), raft)
 
     assert outcome.violation is None
     assert warning in outcome.limits[-1]
@@ -191,7 +191,7 @@ STATE, ELECTION_TIMEOUT = {"log": log}, 0.5
 """
     snapshot = ("self.role, self.commit", "self.snapshot = 0\n        self.role, self.commit")
     raft = load_variant(tmp_path, monkeypatch, snapshot, glue=glue)
-    faults = (Fault(Kind.ISOLATE, span_ms=3000), *[Fault(Kind.BURST, after_ms=20)] * 3)
+    faults = (RaftFault(Kind.ISOLATE, span_ms=3000), *[RaftFault(Kind.BURST, after_ms=20)] * 3)
 
     outcome = run(Schedule(faults=faults, warm_up_ms=1000, wind_down_ms=200), raft)
 
@@ -292,7 +292,7 @@ async def start(address, peers, folder):
 def test_a_member_shows_its_vote_after_a_restart(tmp_path, monkeypatch):
     raft, recorder = load_variant(tmp_path, monkeypatch), Recorder()
 
-    run(Schedule(faults=(Fault(Kind.REBOOT),), wind_down_ms=500), raft, recorder=recorder)
+    run(Schedule(faults=(RaftFault(Kind.REBOOT),), wind_down_ms=500), raft, recorder=recorder)
 
     after_restart = transcript(recorder, raft, most_lines=999).split("start boot 2")[1]
     assert re.search(r"vote (.),", after_restart)[1] != "-"
@@ -391,7 +391,7 @@ def test_a_member_may_restart_with_a_placeholder_for_its_snapshot(tmp_path, monk
     glue, *replacements = STYLES["compaction with a placeholder"]
     raft = load_variant(tmp_path, monkeypatch, *replacements, glue=glue)
 
-    outcome = run(Schedule(faults=(Fault(Kind.BOUNCE_ALL),), warm_up_ms=5000), raft)
+    outcome = run(Schedule(faults=(RaftFault(Kind.BOUNCE_ALL),), warm_up_ms=5000), raft)
 
     assert (outcome.violation, outcome.limits) == (None, ())
 

@@ -11,7 +11,7 @@ from kactors.testing.raft.checks import adapter_check
 from kactors.testing.raft.checks.adapter_check import first_checks
 from kactors.testing.raft.hosted.world import HostedWorld
 from kactors.testing.raft.report.hunt_report import conclude
-from kactors.testing.raft.schedules.schedule import Fault, Kind
+from kactors.testing.raft.schedules.schedule import Kind, RaftFault
 from kactors.testing.raft.simulation.recorder import Recorder
 from kactors.testing.raft.source import RaftSource
 from tests.testing.raft.hosted.variants import MISTAKES, NO_FAILOVER, load_variant
@@ -97,10 +97,10 @@ def test_reads_that_never_succeed_are_reported_with_their_exception(tmp_path, mo
 
 
 def test_a_swizzle_that_holds_tcp_segments_is_effective(tmp_path, monkeypatch):
-    swizzle = Fault(Kind.SWIZZLE_CLOG, span_ms=900, pick=1)
+    swizzle = RaftFault(Kind.SWIZZLE_CLOG, span_ms=900, pick=1)
     schedule = Schedule(faults=(swizzle,), calm=Calm.NONE, warm_up_ms=1500)
 
-    assert run(schedule, load_variant(tmp_path, monkeypatch)).faults["swizzle"].felt == 1
+    assert run(schedule, load_variant(tmp_path, monkeypatch)).faults["swizzle-clog"].felt == 1
 
 
 def test_a_report_names_the_size_if_the_members_cannot_know_it(tmp_path, monkeypatch):
@@ -177,7 +177,7 @@ def count_start(folder):
 """
     counts = ("await node.start()", "count_start(folder)\n    await node.start()")
     raft = load_variant(tmp_path, monkeypatch, counts, glue=glue)
-    schedule = Schedule(faults=(Fault(Kind.BOUNCE_ALL),), calm=Calm.NONE, warm_up_ms=500)
+    schedule = Schedule(faults=(RaftFault(Kind.BOUNCE_ALL),), calm=Calm.NONE, warm_up_ms=500)
 
     (warning,) = run(schedule, raft).limits
 
