@@ -14,9 +14,14 @@ from kactors.interpreter.exports import export_on_demand
 from kactors.operators.campaign import Workload as Workload
 from kactors.operators.campaign import perturb as perturb
 from kactors.operators.faults.plans import PATTERNS as PATTERNS
+from kactors.operators.inputs.installation import Installation as Installation
 from kactors.operators.results.findings import Found as Found
 from kactors.operators.results.findings import Perturbation as Perturbation
 from kactors.operators.runs.component import UnknownComponent as UnknownComponent
+from kactors.operators.runs.snapshots import Has as Has
+from kactors.operators.runs.snapshots import Mentioned as Mentioned
+from kactors.operators.runs.snapshots import MoreThan as MoreThan
+from kactors.operators.runs.snapshots import Settled as Settled
 
 if TYPE_CHECKING:
     from kactors.operators.services import S3 as S3

@@ -90,6 +90,7 @@ from kactors.scenario.workload import stateful_set as stateful_set
 if TYPE_CHECKING:
     from kactors.faults import *  # noqa: F403 - every fault, trigger and time
     from kactors.scenario.chaos_manifests import read_chaos_manifests as read_chaos_manifests
+    from kactors.scenario.loader import load_scenario as load_scenario
     from kactors.scenario.oracles import ORACLES as ORACLES
     from kactors.scenario.yaml_format import scenarios_to_yaml as scenarios_to_yaml
 else:

@@ -7,7 +7,6 @@ define its own predicates, steps and manifests. Files in YAML are read by
 """
 
 import ast
-import codecs
 import re
 import sys
 import traceback
@@ -15,7 +14,6 @@ import warnings
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from difflib import get_close_matches
-from importlib.util import decode_source
 from pathlib import Path
 from types import ModuleType
 
@@ -27,6 +25,7 @@ from kactors.faults.fault import Fault
 from kactors.faults.plan import FaultPlan
 from kactors.interpreter import classes
 from kactors.runtime.user_modules import run_as_module
+from kactors.scenario.earlier_spellings import translated
 from kactors.scenario.errors import BrokenFile, InvalidScenario
 from kactors.scenario.manifest_files import UnrepeatableChart
 from kactors.scenario.places import ORIGINAL, Definition, Places, collected_definitions
@@ -46,11 +45,11 @@ _UNEXPECTED = re.compile(r"\b(\w+)\.__init__\(\) got an unexpected keyword argum
 _DIFFERS = re.compile(r"\n# (the end differs from that|The cluster did not end as it does) ")
 #: The source for ``module:NAME``. Its replay files import the module, because a copy of it would
 #: not be part of its package.
-_IMPORTS = """from pathlib import Path
+_IMPORTS = """import os
+import sys
 
-from kactors.search.user_code import import_from
-
-import_from(Path({folder!r}))
+sys.path.insert(0, os.getcwd())
+sys.path.append({folder!r})
 
 from {module} import {name}
 """
@@ -207,6 +206,11 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
     return attrs.evolve(loaded, warnings=tuple(dict.fromkeys(own)))
 
 
+def load_scenario(path: str | Path) -> Scenario:
+    """Return the scenario of a file in Python or YAML; ``FILE:NAME`` chooses one of several."""
+    return load(Path(path)).scenario
+
+
 def with_original_places(loaded: LoadedScenario) -> LoadedScenario:
     """Return a replay with the places in the user's files, for the parts that they still have."""
     path = Path(loaded.original)
@@ -245,23 +249,15 @@ def _load(path: Path, images: Sequence[str], text: str | None) -> LoadedScenario
     if name and not reference.is_file and text is None:
         text = _IMPORTS.format(folder=str(Path.cwd()), module=reference.place, name=name)
         file = path
+    source = _text_of_file(file) if text is None else text
+    if _is_yaml(path, source):  # written with --out small.py
+        return _load_yaml(path, images, text)
     try:
-        data = file.read_bytes() if text is None else text.encode()
-        if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):  # which Python refuses
-            data = _text_of_file(file).encode()
-        if _is_yaml(path, decoded(data, lenient=True)):  # written with --out small.py
-            return _load_yaml(path, images, text)
-        code = compile(data, str(file), "exec")  # Python finds out the encoding
-        source = decode_source(data)
-    except OSError as problem:
-        raise BrokenFile(path, 0, f"{problem.strerror}: give a scenario file") from problem
+        source = translated(re.sub(r"\r\n?", "\n", source))
+        code = compile(source, str(file), "exec")
     except SyntaxError as problem:
         hint = f" (column {problem.offset})" if problem.offset else ""  # the line may be a secret
-        if b"\0" in data or re.search("codec can't|unknown encoding|Non-UTF-8", problem.msg):
-            raise BrokenFile(path, 0, "this text is not UTF-8: save it as UTF-8") from problem
         raise BrokenFile(file, problem.lineno or 0, f"{problem.msg}{hint}") from problem
-    except ValueError as problem:  # such as bytes that cannot be decoded
-        raise BrokenFile(path, 0, "this text is not UTF-8: save it as UTF-8") from problem
     _allow_imports_from(file.resolve().parent)
     with located(path, source):
         module = run_as_module(f"kactors_scenario_{file.stem}", file, code)

@@ -36,9 +36,9 @@ _LOADS_YAML: Final = """{about!r}
 
 from pathlib import Path
 
-from kactors.scenario.loader import load
+from kactors.scenario import load_scenario
 
-SCENARIO = load(Path({path!r})).scenario"""
+SCENARIO = load_scenario(Path({path!r}))"""
 
 
 def replay_source(

@@ -89,10 +89,9 @@ _SPARE_NODES: Final = 2
 _SOURCE: Final = """\
 {summary!r}
 
-from kactors.operators.runs.snapshots import Has, Mentioned, MoreThan, Settled  # noqa: F401
+from kactors.operators import Has, Installation, Mentioned, MoreThan, Settled  # noqa: F401
 from kactors.scenario import Always, Eventually, Logged, Not  # noqa: F401
 from kactors.scenario import Apply, Delete, NodePool, Patch, Scenario, Topology  # noqa: F401
-from kactors.operators.inputs.installation import Installation
 
 OPERATOR = Installation({installation})
 SAMPLES = {samples}

@@ -180,7 +180,7 @@ def _flattened(path: str, value: Any) -> Iterator[tuple[str, str]]:
 
 @attrs.frozen(repr=False)
 class Has(Predicate):
-    """An object has a value at a path, or it exists if the path is ``exists``; see `Fact`."""
+    """An object has a value at a path, or it exists if the path is ``exists``."""
 
     title: str
     path: str

@@ -22,7 +22,7 @@ from kactors.cluster.topology import Topology
 from kactors.faults.checks import as_call, name_tuple
 from kactors.faults.fault import Fault
 from kactors.faults.host import Bounce, Pause, Restart
-from kactors.faults.names import name_of, present_name
+from kactors.faults.names import name_of
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
 from kactors.interpreter import classes
@@ -106,7 +106,7 @@ class Storm:
     def _check_patterns(self, attribute: object, value: tuple[str, ...]) -> None:
         del attribute
         for name in value:
-            if present_name(name) not in storm_fault_names():
+            if name not in storm_fault_names():
                 near = get_close_matches(name, storm_fault_names(), n=1) or storm_fault_names()
                 raise InvalidScenario(
                     f"a storm has no {name!r}: did you mean {' or '.join(map(repr, near))}?",
@@ -201,7 +201,7 @@ class Storm:
         groups: list[Sequence[Fault]] = []
         for _ in range(length):
             (pattern,) = chance.choices(list(weights), list(weights.values()))
-            groups.append(_patterns()[present_name(pattern)](draw))
+            groups.append(_patterns()[pattern](draw))
         return groups
 
     def _weights(self, chance: Random) -> dict[str, int]:
@@ -291,5 +291,4 @@ def controller_faults(
             length_s = min(_LONGEST_S, chaos_s) * (0.1 + 0.8 * chance.random())
             start_s = (chaos_s - length_s) * chance.random()
             faults.append(kind(host, start=At(round(start_s, 3)), end=For(round(length_s, 3))))
-    names = {*map(present_name, storm.patterns)}
-    return FaultPlan(tuple(fault for fault in faults if name_of(type(fault)) in names))
+    return FaultPlan(tuple(fault for fault in faults if name_of(type(fault)) in storm.patterns))

@@ -22,6 +22,7 @@ from kactors.faults.when import TRIGGERS
 from kactors.interpreter import classes
 from kactors.interpreter.exports import exported_names
 from kactors.scenario import reference
+from kactors.scenario.earlier_spellings import translated_faults
 from kactors.scenario.load.kinds import Load
 from kactors.scenario.script.steps import ScriptStep
 from kactors.scenario.targets import COMPONENTS, LEADERS
@@ -226,7 +227,7 @@ class _Faults(Form):
         return kind if kind in (*KINDS.values(), *self._others) else None
 
     def read(self, value: Any, place: Place) -> Any:
-        entries = ListOf(self.kinds).read(value, place)
+        entries = ListOf(self.kinds).read(translated_faults(value), place)
         if any(isinstance(entry, names.Storm) for entry in entries):
             if entries[1:]:
                 raise place.error("a storm chooses its own faults: give a storm or other faults")
