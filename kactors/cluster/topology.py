@@ -153,7 +153,7 @@ def _to_ip_families(families: Iterable[str]) -> tuple[str, ...]:
     return tuple(families.split(",") if isinstance(families, str) else families)
 
 
-@classes.frozen(kw_only=True, repr=False)
+@classes.frozen(kw_only=True)
 class Topology:
     """The description of a cluster: its control plane nodes, worker nodes, zones and settings.
 
@@ -243,17 +243,6 @@ class Topology:
                 raise InvalidTopology(
                     f"stands_for has {weight!r} for {resource}: give a whole number of at least 1"
                 )
-
-    def __repr__(self) -> str:
-        # These fields are printed only if they differ from these defaults, so that the replay
-        # tokens of topologies that do not use them stay valid.
-        defaults = {"master_machine": Machine(), "stands_for": (), "detail": EXACT, "lean": False}
-        shown = []
-        for field in attrs.fields(Topology):
-            value = getattr(self, field.name)
-            if field.name not in defaults or value != defaults[field.name]:
-                shown.append(f"{field.name}={value!r}")
-        return f"Topology({', '.join(shown)})"
 
     def __attrs_post_init__(self) -> None:
         _ = self.minor  # raises InvalidTopology if the release is not supported

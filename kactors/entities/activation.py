@@ -228,9 +228,6 @@ class Activation(Actor):
                 "kactors.entities.ManagedStore describes."
             )
             self._commits.stage(record.blank())
-        elif problem := self._region.view.upgrade_problem():
-            self.logger.warning("is deleted, but its id stays for now, because %s", problem)
-            self._commits.postpone_check(is_delayed=True)
         else:
             self.instance.is_usable = False
             await removals.submit(Row(self._key, self._commits.version, record.blank().encode()))

@@ -115,7 +115,7 @@ async def _upload(views: Views, file: IO[bytes], checksums: list[bytes], hosts: 
             renewed = [_with_new_series(row, record, now_us) for row, record in rows.items()]
             for page in pages_of(renewed) if rows else [renewed]:
                 step = Restore(checksums[-1].hex(), floor, tuple(page))
-                was_marked = await hosts.call(partial(_take_step, views, step))
+                was_marked = await hosts.call(partial(_take_step, step))
                 # The last step finds no mark if it is repeated because its answer was lost.
                 if not was_marked and (page or not count):
                     raise BackupError(
@@ -126,9 +126,7 @@ async def _upload(views: Views, file: IO[bytes], checksums: list[bytes], hosts: 
     return count
 
 
-async def _take_step(views: Views, step: Restore, access: Ref, seconds: float) -> bool:
-    if problem := views.placement.view.upgrade_problem():
-        raise BackupError(f"the backup cannot be restored, because {problem}")
+async def _take_step(step: Restore, access: Ref, seconds: float) -> bool:
     return await access.request(step, timeout=seconds)
 
 

@@ -88,8 +88,7 @@ class Member:
     """A host that runs entities.
 
     Attributes:
-        life: a random number that changes whenever its region restarts. It is negative except in
-            release 0.3.0, whose replicas would stop at a further field for the release.
+        life: a random number that changes whenever its region restarts.
         kinds: the names of the kinds of entities that it runs.
         address: its endpoint for the transports of others, if they may not know it.
     """
@@ -106,14 +105,6 @@ class View:
 
     epoch: int
     members: tuple[Member, ...]
-
-    def upgrade_problem(self) -> str:
-        """Return why the store must not get a floor yet; empty if it may.
-
-        A replica of 0.3.0 stops at such a command, and a host ignores the floor in PostgreSQL.
-        """
-        hosts = ", ".join(member.host for member in self.members if member.life >= 0)
-        return hosts and f"kactors 0.3.0 runs on {hosts}: upgrade it there"
 
 
 @message("entities.deliver")

@@ -5,8 +5,7 @@ record also has a *horizon*: the highest stamp among those that it has dropped. 
 below it may be a repetition, and is refused. Stamps come from the clients' clocks only so that this
 is rare; whatever they are, no request is applied twice.
 
-Format 2 has further fields after those of format 1. A record that uses none of them is written in
-format 1, so that hosts of earlier releases can read it.
+A stored record in format 1 ends after the horizon, and its other fields have their defaults.
 """
 
 from collections.abc import Callable
@@ -19,8 +18,7 @@ from kactors.wire.encoding import pack
 from kactors.wire.errors import EncodeError, WireError
 
 FORMAT: Final = 2
-"""The latest version of the format of records, which is their first byte."""
-_FIELDS_OF_FORMAT_1: Final = 4
+"""The version of the format of records, which is their first byte."""
 
 #: With the older receipts, a state and an answer of this size fit into one command of a replica.
 VALUE_LIMITS: Final = Limits(size_bytes=400 << 10)
@@ -126,12 +124,7 @@ class Record(NamedTuple):
 
     def encode(self) -> bytes:
         """Return the data of the entity's row."""
-        if self._fits_format_1():
-            return b"\x01" + pack(self[:_FIELDS_OF_FORMAT_1])
-        return b"\x02" + pack(self)
-
-    def _fits_format_1(self) -> bool:
-        return not (self.outbox or self.marks or self.events.last or self.deleted_ms)
+        return FORMAT.to_bytes() + pack(self)
 
     @property
     def exists(self) -> bool:
@@ -164,7 +157,7 @@ class Record(NamedTuple):
 
     def check_size(self, outcome: bytes) -> None:
         """Raise `EncodeError` if the record might not fit into a row with a further receipt."""
-        if self._fits_format_1():
+        if not (self.outbox or self.marks or self.events.last):
             return  # the limits of the parts are enough
         last_outcome = self.receipts[-1].outcome if self.receipts else b""
         size = len(self.state) + len(pack(self.reminders)) + max(len(outcome), len(last_outcome))

@@ -48,7 +48,6 @@ from kactors.entities.messages import (
     Member,
     Remind,
     TryAgain,
-    View,
 )
 from kactors.entities.metrics import Metrics
 from kactors.entities.placement import kind_of
@@ -170,11 +169,6 @@ class Region(Actor):
         self._reminding: set[str] = set()
 
     @property
-    def view(self) -> View:
-        """The latest view that the host has heard of."""
-        return self._views.placement.view
-
-    @property
     def is_leaving(self) -> bool:
         """True if the host has begun to stop."""
         return self._membership.is_leaving
@@ -198,7 +192,7 @@ class Region(Actor):
                     "deploy_entities"
                 )
         # A new random id at each start shows the group that the region has restarted. It is
-        # negative to tell this release from 0.3.0, whose ids are not; see `Member`.
+        # negative, because a host of 0.4.0 removes no rows while a member has any other.
         life_id = -1 - self.random("life").getrandbits(63)
         member = Member(self.host.name, life_id, tuple(self._kinds), endpoint)
         system, factory = self.life.system, self._factory
@@ -242,7 +236,7 @@ class Region(Actor):
         Args:
             epoch: the epoch of the view by which the client has chosen this host.
         """
-        view = self.view
+        view = self._views.placement.view
         # The request was addressed to an earlier life of this region, which may have executed it:
         # a network can duplicate messages.
         if epoch < self._membership.first_epoch:

@@ -24,10 +24,8 @@ from kactors.replication.values import COMMAND_LIMITS, pack
 from kactors.wire import message, remote_error
 
 _MISSED_ROUNDS: Final = 2
-#: The formats of snapshots. The second is written only once there is a floor, so that a group can
-#: be upgraded host by host.
-_FORMAT: Final = 1
-_FORMAT_WITH_FLOOR: Final = 2
+#: The version of the format of snapshots. A stored one in format 1 ends before the floor.
+_FORMAT: Final = 2
 
 
 @remote_error("entities.other-store")
@@ -179,13 +177,11 @@ class EntityTables:
         """Return the state, with the version of its format."""
         hosts = [self.store, self.epoch, self.round, self.members, self.heard]
         tables = [hosts, self.versions, self.data, self.due]
-        if not self.floor.version:
-            return [_FORMAT, *tables]
-        return [_FORMAT_WITH_FLOOR, *tables, self.floor.version, self.floor.data, self.restoring]
+        return [_FORMAT, *tables, self.floor.version, self.floor.data, self.restoring]
 
     def restore(self, snapshot: list[Any]) -> None:
         """Take the state of a snapshot."""
-        if snapshot[0] not in (_FORMAT, _FORMAT_WITH_FLOOR):
+        if snapshot[0] not in (1, _FORMAT):
             raise SnapshotMalformed(f"the entities are in format {snapshot[0]}: upgrade kactors")
         _, hosts, self.versions, self.data, due, *rest = snapshot
         self.store, self.epoch, self.round, self.members, self.heard = hosts

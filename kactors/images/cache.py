@@ -21,7 +21,6 @@ import json
 import os
 import re
 import tempfile
-import time  # noqa: TID251 - the age of real files
 import weakref
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -41,9 +40,6 @@ _KEY: Final = re.compile(r"[0-9a-f]{32}")
 _BLOCK_BYTES: Final = 512
 #: A time of last use that marks an image for removal even if the cache is below its limit.
 _OBSOLETE: Final = 0
-#: Earlier releases of kactors share the cache, but have no ``KEY.use``. They may still be using an
-#: image that they have unpacked, so it is kept for this time.
-_UNLOCKED_SECONDS: Final = 24 * 3600
 
 
 def cache_folder() -> Path:
@@ -199,15 +195,10 @@ class _Entry(NamedTuple):
     root: Path
 
 
-def _entry(root: Path) -> _Entry | None:
-    """Return the entry of an image; None if an earlier release may still be using it."""
+def _entry(root: Path) -> _Entry:
     with suppress(OSError, ValueError), root.with_suffix(".contents").open("rb") as file:
         return _Entry(root.with_suffix(".use").stat().st_mtime, int(file.readline()), root)
-    # Without these two files, the image is incomplete or belongs to an earlier release.
-    with suppress(OSError):
-        is_recent = time.time() - root.stat().st_ctime < _UNLOCKED_SECONDS
-        if is_recent and not root.with_suffix(".use").exists():
-            return None
+    # Without these two files, the image is incomplete.
     return _Entry(_OBSOLETE, 0, root)
 
 
@@ -226,12 +217,8 @@ def surplus(cache: Path, limit: int) -> list[Path]:
     """
     # The JSON files in the cache describe archives, and are not images.
     keys = {file.stem for file in cache.iterdir() if file.suffix != ".json"}
-    entries = []
-    for key in filter(_KEY.fullmatch, keys):
-        entry = _entry(cache / key)
-        if entry is not None:
-            entries.append(entry)
-    entries.sort()  # the least recently used first
+    # The least recently used come first.
+    entries = sorted(_entry(cache / key) for key in filter(_KEY.fullmatch, keys))
     total = sum(entry.size for entry in entries)
     roots = []
     for entry in entries:

@@ -63,7 +63,6 @@ class Config:
         snapshot_chunk_bytes: size of the data in one `InstallSnapshot`.
         snapshot_window: maximum number of unacknowledged snapshot chunks to one member.
         forward_proposals: followers pass proposals on to the leader.
-        disk: deprecated, and without an effect: the member numbers its disk in its `HardState`.
     """
 
     member: int
@@ -86,7 +85,6 @@ class Config:
     snapshot_chunk_bytes: int = 256 * 1024
     snapshot_window: int = 8
     forward_proposals: bool = True
-    disk: int = 0
 
     def __attrs_post_init__(self) -> None:
         for name in (

@@ -174,7 +174,7 @@ class InstallSnapshotReply:
         chunk_offset: the offset of the chunk that this answers.
         offset: the offset of the next chunk to send; all bytes before it were received.
         accepted: whether the chunk was the expected one.
-        disk: as in `AppendEntriesReply`; earlier releases do not send it.
+        disk: as in `AppendEntriesReply`.
     """
 
     term: int
@@ -182,7 +182,7 @@ class InstallSnapshotReply:
     chunk_offset: int
     offset: int
     accepted: bool
-    disk: int | None = None
+    disk: int = 0
 
 
 @message("raft.timeout_now")
@@ -216,7 +216,7 @@ class ReadIndex:
 
     Attributes:
         recovering: the requester has lost its disk, see `kactors.raft.recovery`.
-        disk: then, the number of its present disk; earlier releases do not send it.
+        disk: then, the number of its present disk.
     """
 
     term: int

@@ -160,11 +160,11 @@ def on_read_index(raft: "Raft", message: ReadIndex, sender: int) -> None:
 
 
 def knows_disk(raft: "Raft", sender: int, disk: int) -> bool:
-    """Return whether the leader has recorded ``disk`` for a recovering member; 0 matches any."""
+    """Return whether the leader has recorded ``disk`` for a recovering member."""
     progress = raft.progress.get(sender)
     return (
         progress is not None
-        and (disk == 0 or replication.note_contact(raft, progress, disk))
+        and replication.note_contact(raft, progress, disk)
         and progress.recovering
     )
 

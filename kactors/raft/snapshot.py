@@ -130,9 +130,7 @@ def on_install_snapshot_reply(raft: "Raft", message: InstallSnapshotReply, sende
     progress = raft.progress.get(sender)
     if progress is None:
         return
-    if message.disk is None:
-        progress.active_tick = raft.now
-    elif not replication.note_contact(raft, progress, message.disk):
+    if not replication.note_contact(raft, progress, message.disk):
         return
     transfer = progress.transfer
     if transfer is None or transfer.snapshot.index != message.index:

@@ -8,8 +8,7 @@ each applied entry, at each tick of its clock, and with the messages of the othe
 
 The leader begins a *round* by naming the last index of its log, which no member has passed yet.
 Each member hashes its snapshot when it has applied that entry, and sends this *report* (a
-`StateHash`) to all others. Nothing is written to the log, so a member of an earlier release only
-ignores some messages.
+`StateHash`) to all others. Nothing is written to the log.
 
 Equal hashes prove equal states. Different hashes prove nothing, because equal states can have
 different bytes, for example from the order of a set. So after a mismatch, rounds are *detailed*:

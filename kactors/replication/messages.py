@@ -36,7 +36,7 @@ class Submit(Request[Result]):
         oldest: the lowest number for which the client still waits. Earlier results are forgotten,
             and earlier commands that arrive late are not applied.
         command: the packed command.
-        group: the ID of the group that has opened the session; 0 with an earlier release.
+        group: the ID of the group that has opened the session; a stored entry may lack it.
     """
 
     session: int

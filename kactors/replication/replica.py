@@ -423,8 +423,7 @@ class Replica[MachineT: StateMachine](Actor):
         self._decoded(request.command)  # a command that no replica can decode would stop them all
         if self.leads:
             self._refuse_if_state_is_disputed()
-        # The session must come from this group; clients of earlier releases send 0 for it.
-        if request.group not in (0, self._running_driver().storage.head.cluster_id):
+        if request.group != self._running_driver().storage.head.cluster_id:
             raise SessionExpired  # in this group, its ID may be that of another client's session
         return await self._propose(request)
 

@@ -5,9 +5,7 @@ import types
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from importlib.util import module_from_spec
 from pathlib import Path
-from typing import Any, Final
-
-_LAZY_IMPORT: Final = getattr(types, "LazyImportType", None)
+from typing import Any
 
 
 def empty_module(name: str, path: Path) -> types.ModuleType:
@@ -43,6 +41,6 @@ def run_file(name: str, path: Path) -> dict[str, Any]:
 def resolved(value: Any) -> Any:
     """Return the value of a module's variable, which may stand for a ``lazy import``."""
     try:
-        return value.resolve() if type(value) is _LAZY_IMPORT else value
+        return value.resolve() if type(value) is types.LazyImportType else value
     except Exception:  # noqa: BLE001 - the code that uses the variable will get this error
         return value

@@ -75,11 +75,13 @@ class Repetition:
 
     def warnings_after(self, outcome: Outcome) -> Iterator[str]:
         """Yield a warning if a token has led to other faults than before."""
-        if self.token is not None and Token.parse(outcome.replay).plan != self.token.plan:
-            yield (
-                "the scenario, or the faults drawn for this seed, have changed since then: this "
-                "is a different run"
-            )
+        if self.token is None or Token.parse(outcome.replay).plan == self.token.plan:
+            return
+        what = "the scenario, or the faults drawn for this seed,"
+        if self.token.build == build_id():
+            yield f"{what} have changed since then: this is a different run"
+        else:  # which may hash the same scenario differently
+            yield f"{what} may have changed since then: this may be a different run"
 
     def with_token(self, outcome: Outcome) -> Outcome:
         """Return the outcome with a token that names the same faults as the given one."""

@@ -135,7 +135,7 @@ def stable_repr(value: object) -> str:
 
 def digest_of(scenario: Scenario) -> str:
     """Return twelve digits of a hash of the scenario, without its timing."""
-    if scenario.timing:  # so that tokens which name no timing keep their hash
+    if scenario.timing:  # the token names it, and does not tell ``ideal`` from the default
         scenario = attrs.evolve(scenario, timing=None)
     return hashlib.blake2b(stable_repr(scenario).encode(), digest_size=6).hexdigest()
 

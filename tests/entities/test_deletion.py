@@ -9,9 +9,8 @@ from kactors.entities import (
     EntityConfigError,
     EntityFailed,
     deploy_entities,
-    region,
 )
-from kactors.entities.messages import Deliver, Member, TryAgain
+from kactors.entities.messages import Deliver, TryAgain
 from kactors.entities.placement import address_of
 from kactors.entities.replicated_store import ReplicatedStore
 from kactors.wire import encode
@@ -47,25 +46,6 @@ def test_the_data_goes_at_once_and_the_id_five_minutes_later(deletion):
     assert site.ask(Read()) == ""
     assert stored(site) is None
     assert site.ask(Append("a")) == "a"
-
-
-def test_the_id_stays_while_a_host_runs_a_release_without_the_floor(monkeypatch, caplog):
-    def earlier_member(host, life, *rest):
-        return Member(host, -life if host == "d" else life, *rest)
-
-    with monkeypatch.context() as patch:
-        patch.setattr(region, "Member", earlier_member)
-        site = Site(Scripted)
-    site.ask(DeleteEntity())
-    pass_five_minutes(site)
-    site.world.run_for(5)
-    assert stored(site).is_deleted
-    assert caplog.text.count("its id stays for now, because kactors 0.3.0 runs on d:") == 1
-    site.world.crash("d")
-    site.world.hosts["d"].machine.restart()
-    site.world.run_for(2)
-    pass_five_minutes(site)
-    assert stored(site) is None
 
 
 def test_a_new_entity_with_the_id_of_a_deleted_one_stays():

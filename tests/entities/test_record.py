@@ -103,9 +103,8 @@ def test_data_in_format_1_opens():
         {"deleted_ms": 8},
     ],
 )
-def test_a_record_moves_to_format_2_only_when_it_uses_a_new_field(fields):
+def test_a_record_of_format_1_takes_the_fields_of_format_2(fields):
     record = Record.decode(RECORD)
-    assert record.with_check(lambda: 1).encode() == RECORD
     extended = record._replace(**fields).with_check(lambda: 1)
     assert extended.encode()[0] == 2
     assert Record.decode(extended.encode()) == extended

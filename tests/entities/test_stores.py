@@ -14,7 +14,6 @@ from kactors.entities.placement import shard_of
 from kactors.entities.replicated_store import EntityTables, ReplicatedStore
 from kactors.entities.store import FLOOR_JUMP
 from kactors.replication.values import COMMAND_LIMITS, pack, pack_snapshot, unpack
-from tests.entities.test_record import SNAPSHOT
 from tests.seeds import usually
 
 pytestmark = [pytest.mark.slow, pytest.mark.live]
@@ -166,12 +165,6 @@ def test_an_export_has_the_rows_of_one_instant_while_writes_go_on(new_store):
             assert await exported(store, change) == [("", b""), *rows]
 
     asyncio.run(main())
-
-
-def test_a_snapshot_without_a_floor_keeps_the_bytes_of_format_1():
-    tables = EntityTables()
-    tables.restore(unpack(SNAPSHOT, COMMAND_LIMITS))
-    assert pack_snapshot(tables.snapshot()) == SNAPSHOT
 
 
 @asynccontextmanager

@@ -150,7 +150,7 @@ def test_versions_are_compared_only_with_themselves(caplog: pytest.LogCaptureFix
 def test_members_that_do_not_answer_stop_nobody_but_are_reported(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(Comparison, "_send_to_others", lambda *_: None)  # as earlier releases
+    monkeypatch.setattr(Comparison, "_send_to_others", lambda *_: None)
     group = Group()
     group.apply("first")
     group.world.run_for(70)

@@ -19,8 +19,6 @@ from kactors.replication import (
     ReplicaConfig,
 )
 from kactors.replication.membership import keeps_majority
-from kactors.replication.messages import Submit
-from kactors.replication.values import COMMAND_LIMITS, pack
 from kactors.storage.live_disk import LiveDisk
 from kactors.transport import UnixTransport
 from kactors.transport.latency import Constant
@@ -255,15 +253,6 @@ def test_a_session_of_an_earlier_group_is_not_taken_for_one_of_the_present() -> 
     group.apply("second")
     group.call(newer.apply, "third")
     assert group.query() == ["first", "second", "third"]
-
-
-def test_a_session_continues_under_a_leader_of_an_earlier_release() -> None:
-    group = Group(hosts=("a",))
-    group.apply("first")
-    request = Submit(group.client._session.id, 1, 1, pack("second", COMMAND_LIMITS))
-    # Such a leader writes a client's request to the log as it is.
-    group.world.call("a", lambda _: group.replicas["a"]._propose(request))
-    assert group.query() == ["first", "second"]
 
 
 def test_a_member_is_removed_although_a_tick_outlasts_the_clients_attempt() -> None:

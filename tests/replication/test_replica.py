@@ -224,14 +224,15 @@ def test_a_snapshot_holds_the_results_that_clients_may_ask_for_again() -> None:
     group = Group(hosts=("a",))
 
     async def submit(system: System, sequence: int) -> bytes:
-        request = Submit(session, sequence, 0, pack(sequence, COMMAND_LIMITS))
+        request = Submit(session, sequence, 0, pack(sequence, COMMAND_LIMITS), group_id)
         return (await system.ref("a/journal").request(request)).value
 
-    async def open_session(system: System) -> int:
-        return unpack((await system.ref("a/journal").request(OpenSession())).value, RESULT_LIMITS)
+    async def open_session(system: System) -> tuple[int, int]:
+        opened = await system.ref("a/journal").request(OpenSession())
+        return unpack(opened.value, RESULT_LIMITS), opened.group
 
     group.leader()
-    session = group.world.call("client", open_session)
+    session, group_id = group.world.call("client", open_session)
     results = [group.world.call("client", submit, sequence) for sequence in range(30)]
     group.world.crash("a")
     group.restart("a")

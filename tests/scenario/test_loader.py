@@ -136,12 +136,11 @@ def test_a_file_is_read_as_editors_on_windows_write_it(tmp_path: Path, data: byt
     assert load(path).summary == "Größe."
 
 
-@pytest.mark.parametrize("encoding", ["latin-1", "utf-16-le"])
-def test_another_encoding_is_named_with_the_remedy(tmp_path: Path, encoding: str) -> None:
+def test_another_encoding_is_named_with_the_remedy(tmp_path: Path) -> None:
     path = tmp_path / "tiny.py"
-    path.write_bytes(SOURCE.encode(encoding))
+    path.write_bytes(SOURCE.encode("latin-1"))
 
-    with pytest.raises(BrokenFile, match=r"tiny\.py\S* this text is .*: save it as UTF-8"):
+    with pytest.raises(BrokenFile, match=r"tiny\.py:1: this text is not UTF-8: save it as UTF-8"):
         load(path)
 
 

@@ -35,4 +35,4 @@ def test_a_folder_with_the_name_of_a_token_s_scenario_does_not_hide_it():
 def test_the_explanation_of_another_run_than_the_token_s_is_a_warning():
     result = CliRunner().invoke(main, ["why", TOKEN, "web"])
     assert "this was run by kactors other" in result.stderr
-    assert "this is a different run" in " ".join(result.stderr.split())
+    assert "this may be a different run" in " ".join(result.stderr.split())

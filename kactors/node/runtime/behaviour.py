@@ -2,7 +2,7 @@
 
 An annotation is named ``behaviour.kactors.dev/KEY`` for every container of the pod, or
 ``behaviour.kactors.dev/KEY.CONTAINER`` for one of them. Random values are chosen at each start of a
-container. `KEYS` contains the keys, their meaning and their defaults.
+container. `POD_KEYS` contains the keys, their meaning and their defaults.
 """
 
 import re
@@ -22,9 +22,7 @@ from kactors.node.errors import MalformedBehaviour
 from kactors.runtime import Random
 
 __all__ = [
-    "KEYS",
     "PREFIX",
-    "TEXTS",
     "Behaviour",
     "Distribution",
     "Fate",
@@ -141,7 +139,7 @@ def _parse_size(text: str) -> float:
 
 
 def parse_setting(key: str, text: str) -> Distribution:
-    """Parse the value of one of `KEYS`. Raises: `MalformedBehaviour`."""
+    """Parse the value of one of `POD_KEYS`. Raises: `MalformedBehaviour`."""
     if text.strip() == "never" and not key.endswith("-seconds"):
         if not key.endswith("-failure"):
             raise MalformedBehaviour("only a time or a probability can be never")
@@ -151,15 +149,12 @@ def parse_setting(key: str, text: str) -> Distribution:
     )
 
 
-#: The names under which this module has had them.
-KEYS: Final = POD_KEYS
-TEXTS: Final = POD_TEXTS
 _PAUSE: Final = re.compile(r"(^|/)pause([:@]|$)")
 
 
 @classes.frozen
 class Behaviour:
-    """The distributions for each instance of one container; the fields are `KEYS`."""
+    """The distributions for each instance of one container; the fields are `POD_KEYS`."""
 
     pull_seconds: Distribution | None
     pull_failure: Distribution
@@ -221,9 +216,9 @@ def behaviour_of(pod: Object, container: str, *, init: bool = False) -> Behaviou
         if not name.startswith(PREFIX):
             continue
         key, _, only = name.removeprefix(PREFIX).partition(".")
-        if key in TEXTS or (key == "metric" and only):  # a metric that the pod declares
+        if key in POD_TEXTS or (key == "metric" and only):  # a metric that the pod declares
             continue
-        if key not in KEYS:
+        if key not in POD_KEYS:
             raise MalformedBehaviour(f"{name}: {unknown_pod_key(key)}")
         if only == container or (not only and key not in settings):
             settings[key] = text
@@ -232,7 +227,7 @@ def behaviour_of(pod: Object, container: str, *, init: bool = False) -> Behaviou
     elif _exits_by_itself(pod, container):
         settings.setdefault("run-seconds", "never" if _is_idle_command(pod, container) else "5")
     parsed: dict[str, Distribution] = {}
-    for key, (default, _) in KEYS.items():
+    for key, (default, _) in POD_KEYS.items():
         try:
             if (text := settings.get(key, default)) or default:
                 parsed[key.replace("-", "_")] = parse_setting(key, text)
@@ -269,9 +264,9 @@ def _is_idle_command(pod: Object, container: str) -> bool:
 
 
 def text_of(pod: Object, container: str, key: str) -> str:
-    """Return the value of a text annotation of a container, one of `TEXTS`."""
+    """Return the value of a text annotation of a container, one of `POD_TEXTS`."""
     annotations = annotations_of(pod)
-    default = TEXTS[key][0].format(container=container, pod=name_of(pod))
+    default = POD_TEXTS[key][0].format(container=container, pod=name_of(pod))
     return annotations.get(f"{PREFIX}{key}.{container}", annotations.get(PREFIX + key, default))
 
 

@@ -198,7 +198,7 @@ class ProgramLoop(NetworkLoop):
         """Create a task whose hash, and so its order in sets, is reproducible."""
         if (factory := self.get_task_factory()) is not None:
             # asyncio's eager factory is imitated below. The program's own factories are used.
-            if factory is not getattr(asyncio, "eager_task_factory", None):
+            if factory is not asyncio.eager_task_factory:
                 return self._started(super().create_task(coro, **options))
             options.setdefault("eager_start", True)
         self._check_closed()

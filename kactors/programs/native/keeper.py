@@ -97,7 +97,7 @@ class Keeper:
                 env={"PATH": os.environ.get("PATH", os.defpath)},
                 start_new_session=True,  # it outlives signals to the process group, to clean up
             )
-        # Since Python 3.13, forked copies run this hook, too. It would end their programs before
+        # Forked copies run this hook, too. It would end their programs before
         # these are reaped, so their CPU time would be lost. The keeper ends with a copy anyway.
         if multiprocessing.parent_process() is None:
             atexit.register(self.close)

@@ -120,7 +120,7 @@ def _patient_connection(base: Any, plain_cursor: Any) -> Any:
             writing = _WRITING.match(sql)
             if not self.in_transaction:
                 # Python begins a transaction by itself only before a change of rows.
-                is_automatic = self.isolation_level is None or getattr(self, "autocommit", 0) == 1
+                is_automatic = self.isolation_level is None or self.autocommit is True
                 self.has_uncommitted_writes = bool(writing and writing["rows"] and not is_automatic)
                 if writing and not self.has_uncommitted_writes:
                     self.announce_write()

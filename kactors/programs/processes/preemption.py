@@ -192,7 +192,7 @@ class Preemption:
         others = (*self._parked, *self._deferred, *self._woken()) if self._turns else ()
         return any(other is not current.thread for other in others)
 
-    def _on_event(self, frame: FrameType, event: str, argument: object) -> None:
+    def _on_event(self, frame: FrameType, event: str, _argument: object) -> None:
         if self._skipped is not None:
             if frame is self._skipped and event == "return":
                 self._skipped = None
@@ -200,7 +200,7 @@ class Preemption:
         thread = self._counted
         if LIKELY_SUBJECTS and event == "call" and thread is not None:
             self._note_call(thread, str(frame.f_globals.get("__name__")).partition(".")[0])
-        if not _is_point(frame, event, argument) or thread is None or thread is not current.thread:
+        if not _is_point(frame, event) or thread is None or thread is not current.thread:
             return
         if (outermost := next(filter(_is_uninterrupted, calling(frame)), None)) is not None:
             self._skipped = None if outermost is frame and event == "return" else outermost
@@ -302,13 +302,12 @@ class Preemption:
         return [thread for thread in self._process.threads if thread.is_woken]
 
 
-def _is_point(frame: FrameType, event: str, argument: object) -> bool:
+def _is_point(frame: FrameType, event: str) -> bool:
     """Return whether an event of a profile function is a place for a switch."""
     if event in {"c_call", "c_exception"}:
         return False
     if event == "c_return":
-        # These two are left out, so that the points in existing replay files keep their numbers.
-        return _is_users(frame) and argument is not locals and argument is not vars
+        return _is_users(frame)
     if event == "call":
         return _is_users(frame) or (frame.f_code.co_name in _ENTRIES and _is_operation(frame))
     return _is_operation(frame) and _ends_like_call(frame.f_code)

@@ -42,8 +42,6 @@ class LiveClock(Clock):
             return deadline
         return self.true_ns_of(round(deadline * NANOSECONDS)) / NANOSECONDS
 
-    trio_deadline = loop_deadline  # its earlier name
-
     def loop_seconds(self, seconds: float) -> float:
         """Return how much of the loop's time passes during the next ``seconds`` of this clock."""
         now_ns = self._true_ns()

@@ -54,15 +54,9 @@ def close_generator(kernel: Kernel, generator: AsyncGenerator[Any, Any]) -> None
     running = kernel.task
     if running is None:
         return
-    # Before Python 3.13, closing a task leaves the generator in which it waits running. That cannot
-    # be closed, and the coroutine that it awaits would print its error when it is freed.
-    awaited: Any = getattr(generator, "ag_await", None)
-    closing: Any = awaited if hasattr(awaited, "send") else generator.aclose()
+    closing: Any = generator.aclose()
     closer = Task(closing, "a dropped generator", running.host, running.scope, running.owner, 0)
     kill(closer)
-    if closing is awaited:
-        clean_up(closer)
-        return
     try:
         _run_aside(kernel, closer, lambda: closing.send(None), discard=kernel.discarding)
     except StopIteration, Cancelled:

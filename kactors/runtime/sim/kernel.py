@@ -86,8 +86,7 @@ class Kernel(EventQueue):
         waiter: creates a waiter, see `kactors.runtime.waiter`.
         strict_hosts: whether Python programs on the hosts see two more details of real machines:
             their clock advances with each reading, and their loopback connections have no latency.
-            It is always off with the timings ``ideal`` and ``varied``. Test runners pass False if
-            their stored replays were recorded without it.
+            It is always off with the timings ``ideal`` and ``varied``.
         read_ns: the latest true time that such a reading has returned; it may be after ``now_ns``.
     """
 

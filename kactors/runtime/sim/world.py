@@ -99,11 +99,7 @@ class Simulation:
         if seconds is None or seconds >= NEVER_SECONDS:
             self.kernel.run(NEVER, condition)
             return
-        span_ns = max(0, int(seconds * NANOSECONDS))
-        # The product is too small for 4.1, say. Rounding all spans would change stored replays.
-        if (span_ns + 1) / NANOSECONDS == seconds:
-            span_ns += 1
-        until = self.kernel.now_ns + span_ns
+        until = self.kernel.now_ns + max(0, round(seconds * NANOSECONDS))
         if not self.kernel.run(until, condition):  # the clock has stopped at the last event
             self.kernel.now_ns = until
 

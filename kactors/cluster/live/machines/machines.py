@@ -155,7 +155,7 @@ class Machines:
 
         It is a hash of the cluster's CA certificate. The kernel refuses a second tunnel with the
         same identifier, so the address of the computer that has joined is hashed, too. The first
-        such computer is an exception, because it may run an older kactors that does not do this.
+        such computer is an exception; kactors 0.4.0 at the other end has the same rule.
         """
         joined_address = ""
         if self._settings.has_masters:  # The peer has joined this computer.

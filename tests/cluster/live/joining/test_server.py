@@ -107,4 +107,4 @@ def test_each_tunnel_has_an_identifier_that_only_its_two_ends_share(
     numbers = [call.args[0][-1].split(" id ")[1].split()[0] for call in run.call_args_list]
     assert numbers[0] == numbers[1] != numbers[2] == numbers[3]
     released = crc32((data.pki / "ca.crt").read_bytes()) & 0xFFFFFF
-    assert int(numbers[0]) == released, "the first machine may run an older kactors"
+    assert int(numbers[0]) == released, "the first machine may run kactors 0.4.0"
