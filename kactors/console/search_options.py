@@ -4,13 +4,13 @@ They are not part of `kactors.search`, because every run of pytest imports this 
 not wait for the engine.
 """
 
-from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Callable
 from contextvars import ContextVar
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from kactors.console.durations import DURATION_EXAMPLES, parse_seconds
+from kactors.system.decoding import decode_text
 
 RUNNING_TEST: Final[ContextVar[Callable[[], Any]]] = ContextVar("RUNNING_TEST")
 """Returns the `kactors.testing.sweeps.caller.Caller` of the pytest test that is running."""
@@ -104,8 +104,7 @@ def _read_ids(path: str) -> AcceptFile:
         data = Path(path).read_bytes()
     except OSError as problem:
         raise ValueError(f"{path}: {problem.strerror}") from None
-    is_utf16 = data.startswith((BOM_UTF16_LE, BOM_UTF16_BE))  # as PowerShell writes it
-    text = data.decode("utf-16" if is_utf16 else "utf-8-sig", errors="replace")
+    text = decode_text(data, lenient=True)  # ids are ASCII, so only a comment can be damaged
     entries = []
     for number, line in enumerate(text.splitlines(), 1):
         words = line.partition("#")[0].split()

@@ -8,8 +8,8 @@ file, or in one beside it.
 import ast
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from importlib.util import decode_source
 from itertools import chain
-from pathlib import Path
 from typing import Any, Final
 
 import pytest
@@ -37,7 +37,7 @@ def regression_test(
         has its cluster only through other fixtures.
     """
     try:
-        source = Path(item.path).read_text(encoding="utf-8")
+        source = decode_source(item.path.read_bytes())
         tree = ast.parse(source)
     except OSError, ValueError, SyntaxError:
         return ""

@@ -34,6 +34,7 @@ from kactors.operators.scripted.cluster import NotSettled, words_in
 from kactors.operators.scripted.options import CONTROLLER, Options
 from kactors.runtime.random import stream
 from kactors.system import platforms
+from kactors.system.decoding import decode_text
 from kactors.system.signals import uninterrupted
 
 _START_S: Final = 60.0
@@ -318,7 +319,7 @@ class LiveApi:
         cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
         authority = base64.b64decode(cluster["certificate-authority-data"]).decode()
         self._server = cluster["server"]
-        self._token = user.get("token") or Path(user["tokenFile"]).read_text().strip()
+        self._token = user.get("token") or decode_text(Path(user["tokenFile"]).read_bytes()).strip()
         self._context = ssl.create_default_context(cadata=authority)
 
     def call(self, method: str, path: str, body: Object | None = None) -> Any:

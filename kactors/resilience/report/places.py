@@ -10,6 +10,7 @@ from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.resilience.report.result import Result
 from kactors.scenario.manifest_files import Origin
+from kactors.system.decoding import decode_text
 
 _NAME: Final = re.compile(r"^ +name: *(.*)", re.MULTILINE)
 #: The chart, and after its name the template and the line. Errors of YAML count rendered lines.
@@ -61,7 +62,7 @@ def from_top(file: Path) -> Path:
 def text_of(file: Path) -> str:
     """Return the text of a file; empty if it cannot be read."""
     with suppress(OSError):
-        return file.read_bytes().decode(errors="replace") if file.is_file() else ""
+        return decode_text(file.read_bytes(), lenient=True) if file.is_file() else ""
     return ""
 
 

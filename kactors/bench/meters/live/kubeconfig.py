@@ -17,6 +17,7 @@ from kactors.bench.errors import BenchError
 from kactors.bench.workloads.document import read_document
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.errors import KactorsError
+from kactors.system.decoding import decode_text
 
 #: Fields that change where requests go, or who sends them. To ignore one would be wrong.
 _UNSUPPORTED: Final = ("proxy-url", "auth-provider", "username", "as", "as-groups")
@@ -107,7 +108,7 @@ class Kubeconfig:
             issued = self._run_plugin() if self._user.get("exec") else {}
             token = issued.get("token") or self._user.get("token") or ""
             if not token and self._user.get("tokenFile"):
-                token = (self.file.parent / self._user["tokenFile"]).read_text(encoding="utf-8")
+                token = self._read(self._user["tokenFile"])
             return Endpoint(
                 host=str(address.hostname),
                 port=address.port or (443 if secure else 80),
@@ -141,7 +142,11 @@ class Kubeconfig:
         if data := entry.get(f"{name}-data"):
             return base64.b64decode(data).decode()
         path = entry.get(name)
-        return (self.file.parent / path).read_text(encoding="utf-8") if path else ""
+        return self._read(path) if path else ""
+
+    def _read(self, path: str) -> str:
+        """Return the text of a file, whose path may be relative to the kubeconfig."""
+        return decode_text((self.file.parent / path).read_bytes())
 
     def _run_plugin(self) -> Object:
         """Return the status of the ExecCredential that the user's plugin prints."""
