@@ -93,8 +93,10 @@ def _parse_file(text: str) -> Path:
 
 
 def _parse_id(text: str) -> str:
-    if not text.strip():
-        raise ValueError("give the id of a finding or a warning, as its report shows it")
+    if len(text.split()) != 1:
+        raise ValueError(
+            f"{text!r} is no id: give the id of a finding or a warning, as its report shows it"
+        )
     return text.strip()
 
 

@@ -1,15 +1,15 @@
-"""The findings and the warnings that a user has accepted with ``--accept`` or its aliases."""
+"""The findings and the warnings that a user has accepted by their ids, as with ``--accept``."""
 
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
 from shlex import quote
-from typing import Final, Literal, Self
+from typing import Final, Self
 
 from kactors.console.search_options import AcceptFile
 from kactors.evidence.notice import Notice
 from kactors.interpreter import classes
 
-Kind = Literal["finding", "warning"]
+_UNUSED: Final = "unused-accept"
 
 
 @classes.frozen
@@ -23,27 +23,12 @@ class Rule:
     value: str
     origin: str = "--accept"
 
-    #: The kind of notice that it is meant to match, for the warning that it does not.
-    noun = "finding or warning"
-
-    def matches(self, notice: Notice, kind: Kind) -> bool:
+    def matches(self, notice: Notice) -> bool:
         """Return whether this accepts a finding or a warning."""
-        del kind
+        if notice.code == _UNUSED and notice.fields["value"] == self.value:
+            # That id quotes this value, so `*port*` would hide that it matches nothing else.
+            return fnmatchcase(notice.code, self.value)
         return self.value == notice.code or fnmatchcase(notice.id, self.value)
-
-
-@classes.frozen
-class WarningText(Rule):
-    """One value of ``--accept-warning``: a part of the text of warnings."""
-
-    origin: str = "--accept-warning"
-    noun = "warning"
-
-    def matches(self, notice: Notice, kind: Kind) -> bool:
-        """Return whether a warning has this text."""
-        if notice.code == "unused-accept":  # which quotes this very text
-            return False
-        return kind == "warning" and bool(self.value.strip()) and has_text(notice, self.value)
 
 
 @classes.frozen
@@ -62,29 +47,22 @@ class Acceptance:
         """Return an acceptance with further rules."""
         return type(self)((*self.rules, *rules))
 
-    def accepts(self, notice: Notice, kind: Kind = "finding") -> bool:
+    def accepts(self, notice: Notice) -> bool:
         """Return whether any rule accepts a finding or a warning."""
-        return any(rule.matches(notice, kind) for rule in self.rules)
+        return any(rule.matches(notice) for rule in self.rules)
 
     def unused(self, findings: Sequence[Notice], warnings: Sequence[Notice]) -> list[Notice]:
         """Return a warning for each rule that matches none of the findings and the warnings."""
         unused = []
         for rule in self.rules:
             # Its own warning would otherwise be the only one that such a rule accepts.
-            if rule.value.startswith("unused-accept"):
+            if rule.value.startswith(_UNUSED):
                 continue
-            if any(rule.matches(finding, "finding") for finding in findings):
-                continue
-            if not any(rule.matches(warning, "warning") for warning in warnings):
+            if not any(map(rule.matches, (*findings, *warnings))):
                 given = f"{rule.origin} {quote(rule.value)}"
-                text = f"{given} matches no {rule.noun}; correct or remove it"
+                text = f"{given} matches no finding or warning; correct or remove it"
                 unused.append(Notice("unused-accept", text, value=rule.value))
         return unused
 
 
 NOTHING_ACCEPTED: Final = Acceptance()
-
-
-def has_text(message: str, text: str) -> bool:
-    """Return whether a message contains a text in any case, however a terminal has wrapped it."""
-    return " ".join(text.casefold().split()) in " ".join(message.casefold().split())

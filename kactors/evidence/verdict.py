@@ -329,7 +329,7 @@ def judge(
     if reports_unused and not interrupted and not lost and not lacks:
         all_warnings += acceptance.unused(causes, all_warnings)
     distinct = _distinct(all_warnings)
-    shown = tuple(warning for warning in distinct if not acceptance.accepts(warning, "warning"))
+    shown = tuple(warning for warning in distinct if not acceptance.accepts(warning))
 
     verdict: Verdict = "inconclusive"
     if new_findings:
@@ -350,7 +350,7 @@ def judge(
         warnings=shown,
         findings=new_findings,
         accepted_findings=tuple(filter(acceptance.accepts, causes)),
-        accepted_warnings=tuple(one for one in distinct if acceptance.accepts(one, "warning")),
+        accepted_warnings=tuple(filter(acceptance.accepts, distinct)),
         evidence={name: tested.required for name, tested in scenarios.items()},
     )
 
@@ -405,7 +405,7 @@ def _review(
         if name:
             warning = warning.within(scenario=name)
         if evidence.can_be_waived or not is_alone:
-            is_waived = acceptance.accepts(warning, "warning")
+            is_waived = acceptance.accepts(warning)
             if is_waived or not is_cut_short:
                 warnings.append(warning)
             if is_waived:

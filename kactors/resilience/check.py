@@ -28,10 +28,9 @@ from kactors.api.redaction import Redactor
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.cluster.topology import FAST
 from kactors.console.plain_text import listed
-from kactors.evidence.acceptance import Acceptance, WarningText
+from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Progress
-from kactors.resilience.accept_rules import for_release
 from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.diagnosis.findings import Finding, findings_of
 from kactors.resilience.diagnosis.limits import Limits
@@ -202,14 +201,13 @@ class Check:
             refusals=tuple(problem.refusals),
         )
         # The options that may name workloads are dropped, because the empty release has none.
-        warning_rules = [rule for rule in self.acceptance.rules if isinstance(rule, WarningText)]
         check = attrs.evolve(
             self,
             lifecycle=Lifecycle(deployer=self.lifecycle.deployer),
             assume=(),
             max_outage=(),
             max_lost=(),
-            acceptance=Acceptance(tuple(warning_rules)),
+            acceptance=Acceptance(),
         )
         return check, intake
 
@@ -223,7 +221,7 @@ class Check:
         gaps = [warning for warning in self.ignored if warning.code in unread_codes]
         if intake.release.custom.workloads:  # only an operator would create their pods
             gaps += intake.release.custom.warnings()
-        gaps = [gap for gap in gaps if not self.acceptance.accepts(gap, "warning")]
+        gaps = [gap for gap in gaps if not self.acceptance.accepts(gap)]
         if gaps:
             reasons = "; ".join(gap.with_id for gap in gaps)
             return InvalidScenario(f"{self.name} cannot be checked: {reasons}")
@@ -267,7 +265,6 @@ class Check:
         """Run the events, diagnose the outages, and search for fixes; see `run`."""
         installation = self._installation(intake)
         limits = Limits.parse(self.max_outage, self.max_lost, intake.release)
-        acceptance = for_release(self.acceptance, intake.release, redactor.mask)
         unfinished: list[Notice] = []  # the warnings about work that was interrupted
         is_first_trial = True
 
@@ -298,7 +295,7 @@ class Check:
                 mask_finding(redactor, finding)
                 if baseline:
                     finding.is_known = is_known(finding, trial, baseline, self.fail_on)
-                finding.is_accepted = all(map(acceptance.accepts, finding.notices))
+                finding.is_accepted = all(map(self.acceptance.accepts, finding.notices))
             return list(by_key.values())
 
         if intake.release.has_pods:
@@ -323,7 +320,7 @@ class Check:
             take_in=self._take_in,
             chart=self.chart,
         )
-        result = self._result(intake, trial, findings, fix_search, acceptance, redactor=redactor)
+        result = self._result(intake, trial, findings, fix_search, redactor=redactor)
 
         # The search for fixes adds to `findings` and `unfinished` while it runs.
         def result_so_far(*, interrupted: bool) -> Result:
@@ -348,7 +345,6 @@ class Check:
         trial: Trial,
         findings: list[Finding],
         fix_search: FixSearch,
-        acceptance: Acceptance,
         *,
         redactor: Redactor,
     ) -> Result:
@@ -376,7 +372,7 @@ class Check:
                 *intake.warnings,
                 *untested_parts(trial, findings, self.events),
             ),
-            acceptance=acceptance,
+            acceptance=self.acceptance,
             assumptions=tuple(assumptions),
             origins=self.origins,
             old_origins=self.old_origins,

@@ -25,7 +25,6 @@ from kactors.console.safe_output import (
 )
 from kactors.console.terminal_text import say
 from kactors.errors import KactorsError
-from kactors.evidence.acceptance import WarningText
 from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.baseline import Baseline
@@ -98,8 +97,6 @@ def refuse_contradictions(options: Mapping[str, Any]) -> None:
     _refuse_foreign_folder(options["patches"])
     if options["patches"] and not options["fixes"]:
         raise BadOptions("--patches writes the fixes, so it cannot be used with --no-fixes.")
-    if not all(map(str.strip, options["accept_warning"])):
-        raise BadOptions("--accept-warning needs a part of the warning's text.")
     if (events := [e for e in options["events"] if e in CHANGES]) and not options["previous"]:
         raise BadOptions(f"--event {events[0]} needs the old release: give it with --from.")
 
@@ -185,7 +182,7 @@ def check_of(path: Path, new: Reading, earlier: Earlier, options: Mapping[str, A
         max_outage=options["max_outage"],
         max_lost=options["max_lost"],
         baseline=baseline,
-        acceptance=options["acceptance"].plus(map(WarningText, options["accept_warning"])),
+        acceptance=options["acceptance"],
         fixes=options["fixes"],
         strict=options["strict"],
         processes=options["jobs"],

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kactors.console.search_options import ACCEPT, ACCEPT_FILE
-from kactors.evidence.acceptance import Acceptance, Rule, WarningText
+from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, judge
 
@@ -17,22 +17,19 @@ SLOW = Notice("slow", "it was slow")
 
 
 @pytest.mark.parametrize(
-    ("rule", "kinds"),
+    ("value", "matches"),
     [
-        (Rule("down:web"), ["finding", "warning"]),
-        (Rule("down"), ["finding", "warning"]),
-        (Rule("*:w*"), ["finding", "warning"]),
-        (Rule("down:we"), []),
-        (Rule("down:web:more"), []),
-        (WarningText("web IS down"), ["warning"]),
-        (WarningText("db"), []),
-        (WarningText(" "), []),
+        ("down:web", True),
+        ("down", True),
+        ("*:w*", True),
+        ("down:we", False),
+        ("down:web:more", False),
+        ("web:down", False),
+        ("Web", False),
     ],
 )
-def test_a_rule_matches_an_id_a_code_or_a_pattern(rule, kinds):
-    acceptance = Acceptance.of(["other"]).plus([rule])
-
-    assert [kind for kind in ("finding", "warning") if acceptance.accepts(WEB, kind)] == kinds
+def test_a_rule_matches_an_id_a_code_or_a_pattern_and_no_text(value, matches):
+    assert Acceptance.of(["other", value]).accepts(WEB) == matches
 
 
 def test_an_accepted_finding_is_listed_and_hides_no_other():
@@ -111,8 +108,9 @@ def test_mistakes_are_named_with_their_remedy(tmp_path):
     file.write_text("slow\ndown:web known\n")
     with pytest.raises(ValueError, match="txt:2: write one id on a line"):
         ACCEPT_FILE.parse(str(file))
-    with pytest.raises(ValueError, match="give the id"):
-        ACCEPT.parse(" ")
+    for text in (" ", "web is down"):
+        with pytest.raises(ValueError, match="is no id: give the id"):
+            ACCEPT.parse(text)
 
 
 @given(st.binary() | st.text("[]!-#:\n\0 x").map(str.encode))
@@ -125,12 +123,15 @@ def test_any_file_is_refused_or_gives_a_verdict(tmp_path_factory, data):
     assert judge(Coverage(), findings=[WEB], acceptance=Acceptance.of(files=parsed)).findings
 
 
-def test_an_unused_text_does_not_accept_the_warning_that_quotes_it():
-    judgement = judge(Coverage(), acceptance=Acceptance().plus([WarningText("gone")]))
+@pytest.mark.parametrize("value", ["gone", "*gone*", "*:gone*"])
+def test_an_unused_value_does_not_accept_the_warning_that_quotes_it(value):
+    (warning,) = judge(Coverage(), acceptance=Acceptance.of([value])).warnings
 
-    (line,) = judgement.warning_lines()
-    assert line.startswith("  warning: ")
-    assert line.endswith("[unused-accept:gone]")
+    assert (warning.code, warning.fields) == ("unused-accept", {"value": value})
+
+
+def test_accepting_everything_includes_that_nothing_was_found():
+    assert not judge(Coverage(), acceptance=Acceptance.of(["*"])).warnings
 
 
 def test_accepting_that_one_id_is_unused_hides_no_later_one():

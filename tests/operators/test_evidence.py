@@ -56,7 +56,7 @@ def test_an_empty_campaign_says_what_it_lacks():
 
 def test_the_reason_for_unjudged_runs_names_their_cause():
     died = Notice("runs-lost", "crash 1: its process was killed")
-    waits = Notice("run-not-judged", "db-create: this was not judged")
+    waits = Notice("run-not-judged", "db-create: a run was not judged")
 
     assert judgement_after(is_judged=False, lost=[died]).reason == (
         "none of the runs with faults was judged, because their processes have died. The first "

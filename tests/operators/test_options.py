@@ -1,7 +1,6 @@
 """Faults meet the options that matter, ``held`` needs a test, and findings can be accepted."""
 
 import json
-import re
 import shutil
 import signal
 from pathlib import Path
@@ -9,11 +8,12 @@ from pathlib import Path
 import attrs
 import pytest
 
-from kactors.evidence.acceptance import Acceptance, WarningText
+from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import fault_took_effect
 from kactors.operators.command import SavedCampaign
 from kactors.operators.inputs.workloads import Subject
-from kactors.operators.results.acceptance import marked, sightings_in, with_causes
+from kactors.operators.results.acceptance import marked, sightings_in
 from kactors.operators.results.findings import (
     Circumstances,
     Found,
@@ -25,8 +25,6 @@ from kactors.operators.specs.changes import spec_changes
 from kactors.operators.specs.option_workloads import OptionWorkloads
 from kactors.operators.specs.probes import Probe, Steps
 from kactors.operators.specs.runs import Reaction
-from kactors.resilience.accept_rules import named_causes
-from kactors.resilience.terms import Cause
 from kactors.scenario import Scenario
 from kactors.scenario.errors import InvalidScenario
 from tests.operators.test_operators import kactors
@@ -177,8 +175,8 @@ def result_with(*sightings, warnings=()):
     return Perturbation("db", {"crash": 1}, (finding,) * bool(sightings), warnings=warnings)
 
 
-def judgement(result, *values, texts=(), known=(), strict=False):
-    acceptance = with_causes(Acceptance.of(values)).plus(map(WarningText, texts))
+def judgement(result, *values, known=(), strict=False):
+    acceptance = Acceptance.of(values)
     result = marked(result, acceptance, [frozenset([one]) for one in known])
     judged = result.judgement(strict=strict, acceptance=acceptance)
     assert any(found.fails for found in result.found) == (judged.verdict == "violated")
@@ -206,10 +204,12 @@ def test_a_finding_is_known_only_if_the_baseline_has_all_its_damage(now, expecte
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("crash", "held"),
-        ("db-create:crash", "held"),
-        ("db:crash", "violated"),
-        ("spec", "violated"),
+        ("crash", "violated"),
+        ("db-create:crash", "violated"),
+        ("controller-failure:crash:*", "held"),
+        ("controller-failure:crash:*:db-create", "held"),
+        ("controller-failure:crash:*:db", "violated"),
+        ("controller-failure:spec:*", "violated"),
         ("controller-failure", "held"),
         ("controller-failure:crash:end-state-Secret-tls:db-create", "held"),
         ("controller-failure:crash:end-state-Secret-tls:*", "held"),
@@ -217,14 +217,14 @@ def test_a_finding_is_known_only_if_the_baseline_has_all_its_damage(now, expecte
         ("*:crash:*", "held"),
     ],
 )
-def test_accept_names_a_kind_of_fault_and_perhaps_a_whole_workload(text, expected):
+def test_a_pattern_of_ids_accepts_a_kind_of_fault_or_a_whole_workload(text, expected):
     assert verdict(result_with(LOST), text) == expected
 
 
 def test_a_finding_is_accepted_only_in_all_its_new_workloads():
     result = result_with(LOST, LOST._replace(workload="db-larger", damage="end state: Secret ca"))
-    assert verdict(result, "db-larger:crash") == "violated"
-    assert verdict(result, "db-larger:crash", known=[LOST]) == "held"
+    assert verdict(result, "*:crash:*:db-larger") == "violated"
+    assert verdict(result, "*:crash:*:db-larger", known=[LOST]) == "held"
 
 
 @pytest.mark.reports("controller-failure")
@@ -241,7 +241,7 @@ def test_an_id_does_not_hide_other_damage_in_the_same_finding():
     [
         (True, "controller-failure:crash:program-exit:db-create", ["check-incomplete:end-state"]),
         (False, "controller-failure:crash:program-exit:db-create", []),
-        (True, "db-create:crash", []),  # which accepts whatever else these runs would show
+        (True, "*:crash:*:db-create", []),  # which accepts whatever else these runs would show
     ],
 )
 def test_an_accepted_finding_that_ends_its_runs_is_no_silent_pass(ends_run, value, warnings):
@@ -345,23 +345,22 @@ def test_ctrl_c_after_the_last_run_does_not_lose_the_result(tmp_path, monkeypatc
 @pytest.mark.parametrize("end", [{"complete": False}, {"lost": ("it died",)}])
 def test_an_early_end_keeps_a_finding_and_prevents_a_pass(end):
     result = attrs.evolve(result_with(LOST), **end)
-    assert (verdict(result), verdict(result, "crash")) == ("violated", "inconclusive")
+    assert (verdict(result), verdict(result, "*:crash:*")) == ("violated", "inconclusive")
     assert not result.is_exhaustive
 
 
 def test_strict_mode_allows_accepted_warnings_but_no_outdated_acceptance():
-    result = result_with(warnings=("it calls\n  port 80",))
+    calls = Notice("call-not-answered", "it calls port 80", servers="web/80")
+    result = result_with(warnings=(calls,))
     assert verdict(result, strict=True) == "inconclusive"
-    assert verdict(result, texts=["calls port"], strict=True) == "held"
-    assert verdict(result, texts=[""], strict=True) == "inconclusive"
+    assert verdict(result, calls.id, strict=True) == "held"
 
-    texts = ["calls port", "port 81"]
-    assert judgement(result, "crash", texts=texts).warnings == (
-        "--accept crash matches no finding or warning; correct or remove it",
-        "--accept-warning 'port 81' matches no warning; correct or remove it",
+    values = (calls.id, "call-not-answered:web/81")
+    assert judgement(result, *values).warnings == (
+        "--accept call-not-answered:web/81 matches no finding or warning; correct or remove it",
     )
     partial = attrs.evolve(result, unreached=("db-larger",))
-    assert verdict(partial, "crash", texts=texts, strict=True) == "held"
+    assert verdict(partial, *values, strict=True) == "held"
 
 
 @pytest.mark.parametrize(
@@ -379,14 +378,3 @@ def test_experiments_that_a_limit_has_left_are_a_warning():
         False,
         "inconclusive",
     )
-
-
-def test_a_misspelt_cause_is_refused_but_no_code_is_taken_for_one():
-    page = (Path(__file__).parents[2] / "docs/reference/codes.md").read_text(encoding="utf-8")
-    codes = Acceptance.of(re.findall(r"^\| `([a-z-]+)` \| warning", page, re.MULTILINE))
-
-    assert len(with_causes(codes).rules) > len(named_causes(codes, list(Cause))) == 0
-    ids = Acceptance.of(["unused-accept:no-budget", "job-not-finished:refuser"])
-    assert not named_causes(ids, list(Cause), ["refuser"])
-    with pytest.raises(InvalidScenario, match="there is no cause 'crashes'; give one of crash, "):
-        with_causes(Acceptance.of(["db:crashes"]))

@@ -3,7 +3,7 @@
 import attrs
 
 from kactors.api.objects import deep_copy
-from kactors.evidence.acceptance import Acceptance, WarningText
+from kactors.evidence.acceptance import Acceptance
 
 HOSTNAME, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 
@@ -235,6 +235,6 @@ def forgotten_target_port(web, right):
         del web.service["ports"][0]["targetPort"]
 
 
-def accepting(*values, texts=()):
-    """Return the values of ``--accept`` and ``--accept-warning`` as a setting of a check."""
-    return Acceptance.of(values).plus(map(WarningText, texts))
+def accepting(*values):
+    """Return the values of ``--accept`` as a setting of a check."""
+    return Acceptance.of(values)

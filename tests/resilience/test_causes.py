@@ -404,10 +404,10 @@ def test_a_title_says_that_the_cause_is_unknown_and_denies_no_rule_that_exists()
     [
         ({"max_outage": ["db=any"], "fail_on": "outage"}, "violated"),
         (
-            {"max_outage": ["db:rollout=any"], "acceptance": accepting("db:too-few-replicas")},
+            {"max_outage": ["db:rollout=any"], "acceptance": accepting("too-few-replicas:db")},
             "violated",
         ),
-        ({"acceptance": accepting("db:too-few-replicas")}, "held"),
+        ({"acceptance": accepting("too-few-replicas:db")}, "held"),
     ],
 )
 def test_only_the_finding_about_an_outage_stands_for_its_dependents(settings, verdict):

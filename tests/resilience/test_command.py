@@ -96,9 +96,7 @@ def test_a_manifest_is_not_read_as_python():
         ("run web.yaml --cluster web.yaml", "the dump has no nodes"),
         ("run zone-loss --no-fixes", "--no-fixes is for charts and manifests"),
         ("run web.yaml --patches new --no-fixes", "cannot be used with --no-fixes"),
-        ("run web.yaml --accept no-budgte", "give one of no-budget"),
-        ("run web.yaml --accept wb:no-budget", "no workload is called 'wb'"),
-        ("run web.yaml --accept-warning=", "needs a part of the warning's text"),
+        ("run web.yaml --accept=", "is no id: give the id of a finding"),
         ("run web.yaml --patches .", "contains YAML files that kactors did not write"),
     ],
 )

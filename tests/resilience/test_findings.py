@@ -7,8 +7,6 @@ import attrs
 import pytest
 
 from kactors.api.objects import deep_copy
-from kactors.evidence.notice import Notice
-from kactors.resilience.accept_rules import for_release
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.diagnosis.near_misses import budget_miss, meant_budget, meant_spreading
@@ -71,7 +69,7 @@ def test_a_worse_cell_fails_only_if_its_finding_would(mixed):
 @small_cluster()
 def test_a_finding_is_accepted_for_one_workload_and_gets_no_fix():
     objects = [*WRONG_PORT.objects(name="shop-db"), *WRONG_PORT.objects()]
-    result = Check(events=(), acceptance=accepting("db:service-port")).run(objects)
+    result = Check(events=(), acceptance=accepting("service-port:shop-db:*")).run(objects)
     assert [(f.workload, result.fails(f), bool(f.fix)) for f in result.findings] == [
         ("web", True, True),
         ("shop-db", False, False),
@@ -85,14 +83,12 @@ def test_a_finding_is_accepted_for_one_workload_and_gets_no_fix():
 @pytest.mark.slow
 @small_cluster()
 def test_strict_mode_allows_accepted_warnings_and_no_stale_acceptance(monkeypatch):
-    check = Check(
-        events=("drain",), strict=True, acceptance=accepting(texts=["were not\n  selected"])
-    )
+    check = Check(events=("drain",), strict=True, acceptance=accepting("events-not-selected"))
     result = check.run(Web().objects)
     assert (result.judgement.verdict, len(result.judgement.accepted_warnings)) == ("held", 1)
 
     monkeypatch.setattr("kactors.resilience.check.run_trial", lambda *_, **__: result.trial)
-    check = attrs.evolve(check, acceptance=accepting(texts=["not selected", "Ingress"]))
+    check = attrs.evolve(check, acceptance=accepting("events-not-selected", "ingress-not-called"))
     stale = check.run(Web().objects)
     assert (stale.judgement.verdict, len(stale.judgement.accepted_warnings)) == ("inconclusive", 1)
 
@@ -221,13 +217,6 @@ def test_a_baseline_excuses_no_worse_severity_and_no_other_object(earlier, is_kn
     entry = {"workload": "web", "cause": "service-port", **earlier}
     baseline = Baseline.parse(json.dumps({"findings": [entry], "workloads": []}), "baseline.json")
     assert baseline.knows(("web", "service-port", "Service/web"), Severity.OUTAGE) == is_known
-
-
-def test_a_finding_about_an_object_that_is_not_installed_can_be_accepted():
-    route = {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "spec": {}}
-    release = release_of(*WRONG_PORT.objects(), route | {"metadata": {"name": "web"}})
-    acceptance = for_release(accepting("HTTPRoute/web:missing-backend"), release, str)
-    assert acceptance.accepts(Notice("missing-backend", "", workload="HTTPRoute/web"))
 
 
 def test_objects_of_one_name_in_two_namespaces_keep_their_files(tmp_path):

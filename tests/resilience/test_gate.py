@@ -108,6 +108,7 @@ def test_a_choice_that_is_worse_than_the_baseline_fails_until_it_is_accepted(cho
     result = judge(baseline=baseline)
     assert result.judgement.verdict == "violated"
     assert alerts_of(result)["too-few-replicas"]["level"] == "error"
+    assert judge(baseline=baseline, acceptance=accepting("too-few-replicas:web")).failing_cells
     accepted = judge(baseline=baseline, acceptance=accepting("too-few-replicas"))
     assert accepted.judgement.verdict == "held"
     assert "but tolerated" in next(wording.regressions(accepted))
@@ -181,7 +182,7 @@ def test_a_service_that_only_the_baseline_called_is_a_regression(choices, judge)
     assert text.junit(result).count("<failure") == 1
     assert alerts_of(result)["service-gone"]["level"] == "error"
     assert not judge(
-        baseline=baseline, acceptance=accepting("Service/admin:service-gone")
+        baseline=baseline, acceptance=accepting("service-gone:Service/admin:*")
     ).judgement.exit_status
 
 
@@ -298,16 +299,21 @@ def test_a_value_that_also_scales_a_database_is_no_fix(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.reports("events-not-selected")
+def test_events_that_were_left_out_can_be_accepted(judge):
+    assert judge(strict=True).judgement.verdict == "inconclusive"
+    result = judge(strict=True, acceptance=accepting("events-not-selected"))
+    assert result.judgement.verdict == "held"
+
+
+@pytest.mark.slow
 def test_the_gate_does_not_pass_without_an_application_that_did_not_render(judge):
     ignored = [Notice("application-not-rendered", "HelmRelease db did not render")]
     assert judge(ignored=ignored).judgement.reason == (
         "a part of the application was left out: check that part separately, and then give "
         "--accept the id of each warning application-not-rendered"
     )
-    assert (
-        judge(ignored=ignored, acceptance=accepting(texts=["HelmRelease db"])).judgement.verdict
-        == "held"
-    )
+    assert judge(ignored=ignored, acceptance=accepting(ignored[0].id)).judgement.verdict == "held"
 
 
 @pytest.mark.parametrize(("event", "is_known"), [("install", False), ("rollout", True)])

@@ -198,7 +198,7 @@ def test_a_kustomization_that_does_not_build_is_named_with_its_file(read):
 def test_the_choice_between_two_versions_of_a_source_is_reported(read):
     newer = resource("OCIRepository", url="oci://charts.invalid/web", ref={"tag": "2.0.0"})
     write({"web.yaml": helm_release(chartRef=OCI), "a.yaml": OCI_SOURCE, "b.yaml": newer})
-    text = "of several files with OCIRepository web, a.yaml was used"
+    text = "of several versions of OCIRepository web, that in a.yaml was used"
     assert text in warnings_of(read("web.yaml"))
 
 

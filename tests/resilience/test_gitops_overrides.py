@@ -123,14 +123,6 @@ def test_the_overrides_and_the_files_that_they_name_are_inputs(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("read")
-def test_an_accepted_warning_of_ignored_overrides_is_no_error():
-    write_chart("web")
-    write({"app.yaml": application(path="web"), OWN: values(replicas=3)})
-    assert run(*CHECK, "--accept=values-not-read:Application-web:overrides")[0] == 0
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("read")
 @pytest.mark.parametrize("file", ["plain/job.yaml", "web/templates/job.yaml"])
 @pytest.mark.parametrize("policy", [{}, {"argocd.argoproj.io/hook-delete-policy": "HookSucceeded"}])
 def test_a_hook_needs_only_a_prefix_for_its_name(file, policy):

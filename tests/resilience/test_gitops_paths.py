@@ -52,8 +52,7 @@ def test_a_named_helm_release_must_render_even_with_workloads_beside_it(read):
 def test_the_choice_of_one_of_several_clusters_is_reported(read):
     write({f"{name}.yaml": flux_kustomization(name, "apps") for name in ("dev", "prod")})
     write({"apps/ks.yaml": flux_kustomization("web", "web"), "web/release.yaml": helm_release()})
-    text = "several Kustomizations deploy web, and it was read as Kustomization web of dev.yaml"
-    assert text in warnings_of(read("web"))
+    assert "as Kustomization web of dev.yaml deploys it" in warnings_of(read("web"))
 
 
 def test_two_versions_of_a_helm_release_are_not_taken_for_one(read):

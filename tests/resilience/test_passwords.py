@@ -186,9 +186,11 @@ def test_an_invalid_object_does_not_quote_the_secret_beside_it():
             check(new, lifecycle=Lifecycle(previous=old))
 
 
-@pytest.mark.parametrize("part", [QUOTE, "with <redacted token>"])
-def test_a_warning_is_accepted_by_its_original_text_or_by_the_shown_one(part):
-    result = check([*Web().objects, SECRET], acceptance=accepting(texts=[part]))
+@pytest.mark.parametrize("line", [IN_SECRET, "<redacted token>"])
+def test_a_warning_is_accepted_by_its_plain_id_or_by_the_shown_one(line):
+    acceptance = accepting(Notice("quote", "", line=line).id)
+    result = check([*Web().objects, SECRET], acceptance=acceptance)
+    assert "unused-accept" not in {warning.code for warning in result.warnings}
     assert result.judgement.accepted_warnings == ("login with <redacted token> failed",)
     assert "<redacted" not in str(result.warnings)
 

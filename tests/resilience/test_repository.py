@@ -509,7 +509,7 @@ def test_a_change_that_repairs_an_application_is_checked_like_a_new_one():
 def test_a_setting_for_a_workload_applies_only_to_its_application(checks):
     write({f"{name}/all.yaml": Web(name).objects for name in ("a", "b")})
     settings = ("--assume=a.start=5s", "--max-outage=b=1m", "--max-lost=c=1%")
-    accepted = ("--accept=a:no-budget", "--accept=events-not-selected")
+    accepted = ("--accept=no-budget:a", "--accept=events-not-selected")
     status, entries, result = survey(*settings, *accepted)
     assert status == 0
     assert [(c.assume, c.max_outage) for c, _ in checks] == [(["a.start=5s"], []), ([], ["b=1m"])]

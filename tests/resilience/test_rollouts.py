@@ -5,8 +5,6 @@ from pathlib import Path
 import pytest
 
 from kactors.api.objects import field
-from kactors.evidence.acceptance import Acceptance, Rule, WarningText
-from kactors.resilience.accept_rules import for_release
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.references import wrong_references
 from kactors.resilience.diagnosis.services import broken_services
@@ -69,16 +67,6 @@ def test_a_rollout_replaces_pods_within_the_limits_of_its_strategy(strategy, lim
     assert [given["maxSurge"], given["maxUnavailable"]] == limits
     assert [warning.id for warning in intake.warnings] == ["rollout-as-deployment:web"]
     assert "Deployment" not in {obj["kind"] for obj in intake.given}
-
-
-@pytest.mark.parametrize(
-    "rule", [Rule("operator-not-run:Rollout-web"), WarningText("not tested: Rollout web")]
-)
-def test_what_has_accepted_an_untested_rollout_accepts_a_simulated_one(rule):
-    intake = intake_of(rollout())
-    acceptance = for_release(Acceptance((rule,)), intake.release, str)
-    assert acceptance.accepts(intake.warnings[0], "warning")
-    assert not acceptance.unused([], intake.warnings)
 
 
 @pytest.mark.parametrize(

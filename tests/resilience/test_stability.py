@@ -15,7 +15,7 @@ from kactors.resilience.inputs.release import template_of
 from kactors.resilience.runs.events import ALL_EVENTS, CHANGES
 from kactors.runtime.random import stream
 from kactors.scenario.stand_ins import is_stand_in
-from tests.resilience.releases import HOSTNAME, MISTAKES, Web, accepting
+from tests.resilience.releases import HOSTNAME, MISTAKES, Web
 from tests.resilience.small_cluster import small_cluster
 from tests.seeds import usually
 
@@ -190,16 +190,6 @@ def test_a_neighbour_that_enlarges_the_cluster_changes_no_outage(objects, event,
     check = Check(events=(event,), fixes=False, assume=(f"web.quorum={quorum}",))
     for others in usually([[]], nightly=[[], neighbour.objects]):
         assert not check.run(deep_copy([*objects, *others])).trial.row("web")[event].outage_s
-
-
-@small_cluster()
-def test_the_acceptance_of_a_retired_warning_is_no_unused_one():
-    ids = "survived-by-timing:web", "drain-incomplete", "values-not-read:Application-web:overrides"
-    acceptance = accepting(
-        *ids, texts=["survived upgrade", "Overrides of parameters", "web/.argocd-source.yaml"]
-    )
-    result = Check(events=(), fixes=False, acceptance=acceptance).run(Web().objects)
-    assert "unused-accept" not in {warning.code for warning in result.warnings}
 
 
 # -- fixes -----------------------------------------------------------------------------------------

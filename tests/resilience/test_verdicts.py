@@ -8,7 +8,7 @@ from unittest.mock import patch
 import attrs
 import pytest
 
-from kactors.evidence.acceptance import Acceptance, Rule, WarningText
+from kactors.evidence.acceptance import Acceptance, Rule
 from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.baseline import Baseline
@@ -166,10 +166,8 @@ def test_a_doubtful_failure_of_helm_has_to_be_accepted():
     assert check(trial=trial, accept=["deployer-failed"]).judgement.verdict == "held"
 
 
-@pytest.mark.parametrize(
-    "value", [WRONG_PORT, "service-port", "web:service-port", "service-port:web:*"]
-)
-def test_a_finding_is_accepted_by_its_id_its_code_its_workload_or_a_pattern(value):
+@pytest.mark.parametrize("value", [WRONG_PORT, "service-port", "service-port:web:*"])
+def test_a_finding_is_accepted_by_its_id_its_code_or_a_pattern(value):
     result = check(with_wrong_ports(81), accept=[value])
     assert (result.judgement.verdict, result.findings[0].is_accepted) == ("held", True)
     assert "unused-accept" not in [warning.code for warning in result.warnings]
@@ -185,12 +183,12 @@ def test_an_id_does_not_hide_another_mistake_in_the_same_finding():
     "rule",
     [
         Rule("pinned"),
-        Rule("web:pinned"),
+        Rule("web:service-port"),
+        Rule("service-prot"),
         Rule("service-por*x"),
         Rule("Service/db:service-port"),
         Rule("fault-without-effect:Pinned"),
         Rule("not-simulated:nfs:pinned"),
-        WarningText("service-port"),
         Rule("single-zone"),
         Rule("db:service-port", "known.txt:1"),
         Rule("web:crash", "known.txt:2"),
@@ -206,17 +204,6 @@ def test_an_id_is_unused_only_if_no_failing_finding_can_mask_it(value):
     for accept, is_unused in (([value], False), ([value, WRONG_PORT], True)):
         notices = check(with_wrong_ports(81), accept=accept).judgement.as_json()["notices"]
         assert ("unused-accept" in [notice["code"] for notice in notices]) == is_unused
-
-
-@pytest.mark.parametrize("value", ["no-budgte", "web:service-prot", "wb:no-budget"])
-def test_a_misspelt_cause_or_workload_is_refused(value):
-    with pytest.raises(InvalidScenario, match=f"--accept {value}: .*give one of"):
-        check(accept=[value])
-
-
-def test_the_end_of_its_name_stands_for_a_workload():
-    objects = [obj | {"metadata": {"name": "shop-web"}} for obj in with_wrong_ports(81)]
-    assert check(objects, accept=["web:service-port"]).judgement.verdict == "held"
 
 
 def test_an_accepted_liveness_probe_does_not_hide_the_same_mistake_in_another_probe():
@@ -313,7 +300,7 @@ def test_a_worse_cell_fails_unless_it_has_an_excuse(settings, verdict):
         ("worse-than-baseline:web:drain", True, "held"),
     ],
 )
-def test_a_known_finding_excuses_only_by_its_cause_and_no_permanent_outage(
+def test_a_known_finding_excuses_only_by_its_code_and_no_permanent_outage(
     fail_on, value, unending, verdict
 ):
     objects = MISTAKES["single_replica"].objects()

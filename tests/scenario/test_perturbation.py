@@ -108,7 +108,7 @@ def test_a_run_that_was_not_judged_is_no_pass_even_when_resumed(tmp_path, monkey
         checkpoint = Checkpoint(tmp_path / "journal")
         result = perturb(scenario, "announcer", patterns=("stale",), checkpoint=checkpoint)
 
-        assert "this was not judged" in "".join(result.warnings)
+        assert "a run was not judged" in "".join(result.warnings)
         assert "all ended in the same state" not in "".join(as_text(result, [], result.judgement()))
         assert "stale caches after" not in as_junit(result, [], result.judgement())
 

@@ -36,7 +36,7 @@ class Session:
         for warning in warnings:
             if warning not in self.warnings:
                 self.warnings.append(warning)
-                if not self.options.runner.acceptance.accepts(warning, "warning"):
+                if not self.options.runner.acceptance.accepts(warning):
                     self.options.display.say(f"warning: {warning.with_id}")
 
     @contextmanager

@@ -155,7 +155,7 @@ def run(
     Examples:
       kactors run ./chart --values production.yaml --report report.html
       kactors run manifests/ --assume start=40s --max-outage zone-loss=10m
-      kactors run ./chart --fail-on mistake --accept web:no-budget --no-fixes --sarif chart.sarif
+      kactors run ./chart --fail-on mistake --accept no-budget:web --no-fixes --sarif chart.sarif
       kactors run . --all --from origin/main --fail-on mistake --markdown summary.md
       kactors run zone-loss --seed 7 --report report.html
       kactors run my_scenario.py --keep-going

@@ -167,12 +167,6 @@ _OPTIONS: Final[dict[str, Callable[[Any], Any]]] = {
         help="Fail only on mistakes and on regressions against --baseline, or only on findings of "
         "this severity or a worse one.  [default: advice]",
     ),
-    "accept_warning": click.option(
-        "--accept-warning",
-        metavar="TEXT",
-        multiple=True,
-        help="Accept the warnings that contain TEXT, even with --strict. Can be repeated.",
-    ),
     "fixes": click.option(
         "--fixes/--no-fixes",
         default=True,

@@ -14,7 +14,6 @@ from kactors.cli.common.output import echo, prints_text
 from kactors.cli.common.scenarios import ScenarioFile, broken_files_end, images_option
 from kactors.cli.common.searching import Search, search_options
 from kactors.console.safe_output import write_baseline, write_text
-from kactors.evidence.acceptance import WarningText
 from kactors.search.dask_workers import Workers
 from kactors.search.limits import family_cpu_s
 from kactors.system.signals import interrupts
@@ -74,12 +73,6 @@ _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
     help="Fail only on findings that this earlier result of --json does not have.",
 )
-@click.option(
-    "--accept-warning",
-    metavar="TEXT",
-    multiple=True,
-    help="Accept the warnings that contain TEXT, even with --strict. Can be repeated.",
-)
 @click.pass_context
 def perturb(
     context: click.Context,
@@ -88,7 +81,6 @@ def perturb(
     *,
     max_cpu_time: float | None,
     baseline: Path | None,
-    accept_warning: tuple[str, ...],
     **subject: Any,
 ) -> None:
     """Test a controller with stale caches, missed events and crashes.
@@ -132,11 +124,10 @@ def perturb(
     from kactors.faults.names import choose_faults
     from kactors.operators import PATTERNS
     from kactors.operators.command import Target, UnknownWorkload, run_campaign
-    from kactors.operators.results.acceptance import marked, sightings_in, with_causes
+    from kactors.operators.results.acceptance import marked, sightings_in
     from kactors.operators.results.report import as_html, as_json, as_junit, as_text
 
     with broken_files_end(context):
-        acceptance = with_causes(search.acceptance).plus(map(WarningText, accept_warning))
         known = sightings_in(baseline) if baseline else ()
         try:
             saved = run_campaign(
@@ -153,8 +144,8 @@ def perturb(
         except UnknownWorkload as problem:
             raise click.UsageError(str(problem)) from None
     result = attrs.evolve(saved.result, cpu_s=family_cpu_s() - began_cpu_s)
-    result = marked(result, acceptance, known)
-    judgement = result.judgement(saved.left_out, strict=search.strict, acceptance=acceptance)
+    result = marked(result, search.acceptance, known)
+    judgement = result.judgement(saved.left_out, strict=search.strict, acceptance=search.acceptance)
     write_baseline(
         as_json(saved.scenario, search.seed, result, saved.files, judgement),
         search.json_file,

@@ -194,10 +194,9 @@ class FaultRuns:
         elif not awaits_replacement(outcome.violations[0].finding, *observations):
             return False
         message = (
-            f"{outcome.scenario.name}: this was not judged, as {self.stages.name} may wait for "
-            f"its database before it gets there: after a fault, {text}. The difference may be a "
-            "bug, or may only last because the database is simulated; run the database with "
-            "--images to have this judged"
+            f"{outcome.scenario.name}: a run was not judged, as {self.stages.name} may wait for "
+            f"its database before it repairs this difference: after a fault, {text}; run the "
+            "database with --images to have this judged"
         )
         self.ledger.warn(
             Notice(

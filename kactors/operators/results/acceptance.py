@@ -1,4 +1,4 @@
-"""The further ways to accept the findings of a campaign: ``[NAME:]CAUSE``, and a baseline."""
+"""Marks the findings of a campaign that a baseline knows, or whose ids are accepted."""
 
 import json
 from collections.abc import Sequence
@@ -8,11 +8,9 @@ from typing import Final
 
 import attrs
 
-from kactors.evidence.acceptance import Acceptance, Kind, Rule
+from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
-from kactors.operators.faults.plans import PATTERNS
 from kactors.operators.results.findings import Found, Perturbation, Sighting
-from kactors.resilience.accept_rules import named_causes
 from kactors.scenario.errors import InvalidScenario
 
 _NOT_CHECKED: Final = (
@@ -23,24 +21,6 @@ _NOT_CHECKED: Final = (
 
 #: The sightings of each finding in the file of ``--baseline``.
 KnownFindings = Sequence[frozenset[Sighting]]
-
-
-@attrs.frozen
-class _CauseRule(Rule):
-    """A rule that also reads its value as a kind of fault, in one workload or in all."""
-
-    def matches(self, notice: Notice, kind: Kind) -> bool:
-        name, _, cause = map(str.strip, self.value.rpartition(":"))
-        is_cause = kind == "finding" and notice.fields["fault"] == cause
-        if is_cause and name in {"", notice.fields["workload"]}:
-            return True
-        return super().matches(notice, kind)
-
-
-def with_causes(acceptance: Acceptance) -> Acceptance:
-    """Return an acceptance that also understands ``[NAME:]CAUSE``; refuse a misspelt cause."""
-    named_causes(acceptance, (*PATTERNS, "none"))  # "none" is that of a failure without faults
-    return Acceptance(tuple(_CauseRule(rule.value, rule.origin) for rule in acceptance.rules))
 
 
 def marked(result: Perturbation, acceptance: Acceptance, baseline: KnownFindings) -> Perturbation:

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 import attrs
 
-from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance, Rule, WarningText
+from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance, Rule
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.operators.faults.passed_violations import NOTHING_PASSED, PassedViolations
@@ -205,7 +205,6 @@ class Perturbation:
         tried: the workload, the text and the result of each plan that was run.
         stand_ins: Python source for stand-ins that would answer the operator's calls; may be empty.
         cpu_s: the CPU time of all processes.
-        accepted_warnings: the warnings that the verdict leaves out.
         has_leftovers: whether a limit has left experiments that are not plans, or suspicions.
     """
 
@@ -223,7 +222,6 @@ class Perturbation:
     tried: tuple[Tried, ...] = ()
     stand_ins: str = ""
     cpu_s: float = 0.0
-    accepted_warnings: tuple[str, ...] = ()
     has_leftovers: bool = False
 
     @property
@@ -269,7 +267,6 @@ class Perturbation:
             untried = [Notice("runs-left", text)]
         known = [group.notice_of(one) for group in self.found for one in group.known]
         known += [notice for group in self.found if group.is_accepted for notice in group.notices]
-        rules = (*(Rule(notice.id) for notice in known), *map(WarningText, self.accepted_warnings))
         return judge(
             self.coverage,
             findings=[notice for group in self.found for notice in group.notices],
@@ -277,7 +274,7 @@ class Perturbation:
             lost=len(self.lost),
             warnings=(*untried, *self.lost, *self.skipped, *left_out, *self.warnings),
             strict=strict,
-            acceptance=acceptance.plus(rules),
+            acceptance=acceptance.plus(Rule(notice.id) for notice in known),
             reports_unused=self.is_exhaustive,
         )
 

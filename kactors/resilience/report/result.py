@@ -1,7 +1,7 @@
 """The result of a check: its verdict, its table, its findings, and its JSON object."""
 
 from collections.abc import Mapping
-from functools import cached_property, partial
+from functools import cached_property
 from itertools import product
 from operator import eq
 from typing import Any, Final
@@ -15,7 +15,6 @@ from kactors.console.plain_text import listed
 from kactors.evidence.acceptance import Acceptance, Rule
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
-from kactors.resilience.accept_rules import accepts_cause, is_unused_id
 from kactors.resilience.diagnosis.changes.change import NewAssumption
 from kactors.resilience.diagnosis.changes.comparison import new_assumptions
 from kactors.resilience.diagnosis.findings import Finding
@@ -113,7 +112,7 @@ class Result:
         judgement = judge(
             Coverage(runs=len(self.trial.runs), evidence=evidence),
             findings=findings,
-            warnings=(*self.untested, *lost),
+            warnings=map(self._as_named, (*self.untested, *lost)),
             acceptance=self.acceptance.plus(implied),
             interrupted=self.interrupted,
             out_of_time=self.out_of_time,
@@ -121,7 +120,7 @@ class Result:
             strict=self.strict,
         )
         # A failing finding may merely mask an accepted one, whose id is then still needed.
-        warnings = [one for one in judgement.warnings if not (failing and is_unused_id(one))]
+        warnings = [one for one in judgement.warnings if not (failing and _is_unused_id(one))]
         mask = self.redactor.mask
         return attrs.evolve(
             judgement,
@@ -139,8 +138,6 @@ class Result:
             f"{listed(trial.down)} did not come up ({causes}): correct the manifests, or supply "
             "what the pods wait for"
         )
-        # The texts of evidence that can be waived do not quote the warnings, or their advice.
-        # Otherwise an --accept-warning for one warning would waive all causes of the evidence.
         unread_codes = [code for code in UNREAD if code in codes]
         unread = (
             "a part of the application was left out: check that part separately, and then give "
@@ -186,8 +183,17 @@ class Result:
         if evidence.observed or not evidence.can_be_waived:
             return False
         reasons = [one for one in self.untested if one.code in _REASONS[evidence.code]]
-        accepts = partial(self.acceptance.accepts, kind="warning")
-        return accepts(evidence.warning) or (bool(reasons) and all(map(accepts, reasons)))
+        if self.acceptance.accepts(evidence.warning):
+            return True
+        return bool(reasons) and all(map(self.acceptance.accepts, map(self._as_named, reasons)))
+
+    def _as_named(self, warning: Notice) -> Notice:
+        """Return a warning with the id by which the user may have accepted it.
+
+        Reports show the masked id. The plain one counts too, so that a warning stays accepted when
+        a new variable has one of its words as a value.
+        """
+        return warning if self.acceptance.accepts(warning) else warning.masked(self.redactor.mask)
 
     @property
     def why_incomplete(self) -> str:
@@ -247,7 +253,8 @@ class Result:
         impacts = (impacts[label] for _, impacts in self.trial.runs if label in impacts)
         if any(impact.unending for impact in impacts if impact.event == event):
             return False
-        return all(accepts_cause(self.acceptance, notice) for notice in finding.notices)
+        # Only the code alone, which accepts whatever has this cause, covers that as well.
+        return any(rule.value == finding.cause for rule in self.acceptance.rules)
 
     @property
     def failing_cells(self) -> dict[tuple[str, str], str]:
@@ -436,6 +443,12 @@ class Result:
             "known": finding.is_known,
             "accepted": finding.is_accepted,
         }
+
+
+def _is_unused_id(warning: Notice) -> bool:
+    """Return whether a warning says that the accepted id of a finding did not occur."""
+    prefixes = tuple(f"{code}:" for code in (*Cause, "worse-than-baseline"))
+    return warning.code == "unused-accept" and warning.fields["value"].startswith(prefixes)
 
 
 def _chain_of(explanation: Explanation) -> list[dict[str, Any]]:

@@ -1,20 +1,17 @@
 """The options of one command for several releases, in several trees."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import attrs
 
-from kactors.evidence.acceptance import Acceptance, Rule
+from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
-from kactors.resilience.accept_rules import for_release
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.limits import Limits
 from kactors.resilience.inputs.release import NoSuchWorkload, Release
 from kactors.resilience.runs.assumptions import Assumptions
-from kactors.scenario.errors import InvalidScenario
 
 _PARSERS: Mapping[str, Callable[[str, Release], object]] = {
     "assume": lambda setting, release: Assumptions.parse([setting], release),
@@ -59,18 +56,11 @@ def settings_of(options: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
 
 def narrowed(check: Check, release: Release) -> Check:
     """Return a check without the settings that name workloads of other releases."""
-
-    def is_valid(rule: Rule) -> bool:
-        with suppress(InvalidScenario):
-            return bool(for_release(Acceptance((rule,)), release, str))
-        return False
-
     fitting: dict[str, Any] = {
         key: [setting for setting in getattr(check, key) if _fits(key, setting, release)]
         for key in _PARSERS
     }
-    rules = tuple(filter(is_valid, check.acceptance.rules))
-    return attrs.evolve(check, acceptance=_SharedAcceptance(rules), **fitting)
+    return attrs.evolve(check, acceptance=_SharedAcceptance(check.acceptance.rules), **fitting)
 
 
 def _fits(key: str, setting: str, release: Release) -> bool:

@@ -13,7 +13,7 @@ from kactors.api.dumps.dump import read_dump
 from kactors.api.meta import name_of
 from kactors.console.plain_text import listed
 from kactors.errors import KactorsError
-from kactors.evidence.acceptance import Acceptance, WarningText
+from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Progress
 from kactors.resilience.check import Check, NoWorkloads
@@ -75,7 +75,7 @@ class Survey:
     @property
     def _acceptance(self) -> Acceptance:
         acceptance: Acceptance = self.options["acceptance"]
-        return acceptance.plus(map(WarningText, self.options["accept_warning"]))
+        return acceptance
 
     def outcome(self, *, out_of_time: bool = False) -> Outcome:
         """Return what is known so far."""
@@ -342,7 +342,7 @@ class Survey:
             "that it is not deployed"
         )
         warning = Notice("file-not-deployed", f"{file.name}: {reason}", application=file.name)
-        if self._acceptance.accepts(warning, "warning"):
+        if self._acceptance.accepts(warning):
             self._warnings.append(warning)
             del self._entries[file]
         else:

@@ -47,7 +47,7 @@ _OF_MANIFESTS = (
     "--values=one.yaml --set=a=1 --from=web.yaml --from-values=one.yaml --from-set=a=1 --release=a "
     "--charts=charts --namespace=a --kubernetes=1.33 --cluster=dump.yaml --event=rollout "
     "--custom-resources=one.yaml --assume=start=1s --max-outage=1s --max-lost=1% --no-fixes "
-    "--fail-on=mistake --accept-warning=a --jobs=1 --baseline=one.yaml "
+    "--fail-on=mistake --jobs=1 --baseline=one.yaml "
     "--markdown=out --sarif=out --patches=out --write-events=out --all"
 )
 #: A value that breaks the template shows that it reaches the chart, and costs no cluster.
@@ -84,7 +84,7 @@ RUN = (
         }),
         Changes(
             "--images=stubs.py --event=bad-rollout --fail-on=broken --fixes "
-            "--accept=stops-too-early --accept-warning=Database --max-time=0 --baseline=$CHECKED"
+            "--accept=stops-too-early --max-time=0 --baseline=$CHECKED"
         ),
         Changes("--max-outage=any", on=f"recreated.yaml {_ROLLOUT}"),
         shows({"--max-lost=100%": "INCONCLUSIVE", **_STRICT}),

@@ -297,8 +297,8 @@ def generated_applications(space: Workspace, application_set: Manifest) -> Itera
                     folder = f", or check the folder {parameters['path']}"
                 message = (
                     f"the template of {application_set} needs Argo CD: save the output of `argocd "
-                    f"appset generate -o yaml` in the repository and check that{folder}. "
-                    "To check a file or a folder, give its path to `kactors run`"
+                    "appset generate -o yaml` in the repository and check that file with "
+                    f"`kactors run`{folder}"
                 )
                 warn("template", message)
     space.warn_unread(spec, _HARMLESS_IN_SETS)

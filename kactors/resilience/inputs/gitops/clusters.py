@@ -277,8 +277,8 @@ def as_deployed(flux: Flux, path: Path, files: Collection[Path]) -> list[Manifes
     if len(owners) > 1:
         places = [f"{p.kustomization or p.folder} of {cluster.entry}" for cluster, p in owners]
         text = (
-            f"several Kustomizations deploy {path}, and it was read as {places[0]} deploys it. "
-            f"For {listed(places[1:])}, give that cluster's path and choose with --release"
+            f"{path} was read as {places[0]} deploys it. For {listed(places[1:])}, give that "
+            "cluster's path and choose with --release"
         )
         space.warnings.append(Notice("ambiguous-source", text, object=part.kustomization or path))
     if not part.kustomization and (part.folder == path or not is_kustomization(part.folder)):

@@ -90,8 +90,8 @@ class FluxReferences:
         best, parts = matches[0], ("data", "stringData", "spec")
         if any(m.obj.get(part) != best.obj.get(part) for m in matches for part in parts):
             text = (
-                f"of several files with {best}, {best.origin.file} was used; give a cluster's "
-                "folder to choose another"
+                f"of several versions of {best}, that in {best.origin.file} was used; give a "
+                "cluster's folder to choose another"
             )
             self.space.warnings.append(Notice("ambiguous-source", text, object=best))
         return best
