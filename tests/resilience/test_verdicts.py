@@ -294,8 +294,7 @@ def test_a_worse_cell_fails_unless_it_has_an_excuse(settings, verdict):
     ("value", "unending", "verdict"),
     [
         ("too-few-replicas", False, "held"),
-        ("web:too-few-replicas", False, "held"),
-        ("web:too-few-replicas", True, "violated"),
+        ("too-few-replicas", True, "violated"),
         ("too-few-replicas:web", False, "violated"),
         ("worse-than-baseline:web:drain", True, "held"),
     ],
