@@ -189,8 +189,10 @@ def _references(thing: Any) -> Iterable[object]:
         return (thing.fget, thing.fset)
     if kind is cached_property:
         return (thing.func,)
-    if kind in (list, tuple, dict):
-        return islice(thing.values() if kind is dict else thing, _ITEMS_MAX)
+    if kind in (list, tuple):
+        return islice(thing, _ITEMS_MAX)
+    if kind in (dict, frozendict):
+        return islice(thing.values(), _ITEMS_MAX)
     return _of_instance(thing, kind)
 
 

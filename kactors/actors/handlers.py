@@ -10,7 +10,7 @@ import inspect
 from collections.abc import Callable, Coroutine, Mapping
 from enum import Enum
 from functools import partial
-from types import MappingProxyType, SimpleNamespace, UnionType
+from types import SimpleNamespace, UnionType
 from typing import Any, Final, Union, get_args, get_origin, get_type_hints
 from weakref import WeakKeyDictionary
 
@@ -204,7 +204,7 @@ def handlers_of(actor_class: type) -> Mapping[type, Handler]:
     """
     known = _collected.get(actor_class)
     if known is None:
-        known = _collected[actor_class] = MappingProxyType(_collect_handlers(actor_class))
+        known = _collected[actor_class] = frozendict(_collect_handlers(actor_class))
     return known
 
 

@@ -123,7 +123,7 @@ class Canonicalizer:
             return sorted(items, key=to_text) if len(items) in self.unordered else items
         if isinstance(value, OrderedDict):
             return [[self.form(key), self.form(item)] for key, item in value.items()]
-        if isinstance(value, dict):
+        if isinstance(value, dict | frozendict):
             return {f"[{self._text(key)}]": self.form(item) for key, item in value.items()}
         if isinstance(value, set | frozenset):
             self.set_sizes.add(len(value))
@@ -199,7 +199,7 @@ def _defaults(kind: Any) -> dict[str, object] | None:
 
 
 def _default(default: object, factory: Any) -> object:
-    if factory in (list, dict, set, frozenset, tuple, deque):
+    if factory in (list, dict, frozendict, set, frozenset, tuple, deque):
         return factory()
     if callable(factory) or default is attrs.NOTHING or default is dataclasses.MISSING:
         return _REQUIRED

@@ -36,6 +36,7 @@ _INSTEAD: dict[object, str] = {
     list: "give the type of its items, as in list[int]",
     tuple: "give the type of its items, as in tuple[int, ...]",
     dict: "give the type of its items, as in dict[str, int]; what JSON could hold is Any",
+    frozendict: "give the type of its items, as in frozendict[str, int]",
     frozenset: "give the type of its items, as in frozenset[str]",
     set: "give the type of its items, as in set[str]",
     memoryview: "use bytes",
@@ -142,15 +143,17 @@ class Parser:
             return Sequence(tuple, self.parse(arguments[0], deeper))
         if origin is tuple:
             return FixedTuple(tuple(self.parse(argument, deeper) for argument in arguments))
-        if origin is dict:
+        if origin is dict or origin is frozendict:
             key, value = (self.parse(argument, deeper) for argument in arguments)
-            return Mapping(self._require_hashable(annotation, key), value)
+            return Mapping(self._require_hashable(annotation, key), value, origin)
         if isinstance(origin, type) and origin.__module__ != "collections.abc":
             shape = self._parse_class(origin)
             if isinstance(shape, Struct):
                 return Struct(origin, tuple(self.parse(part, deeper) for part in arguments))
             return shape
-        raise self._unsupported_error(annotation, "use list, tuple, dict, set or frozenset")
+        raise self._unsupported_error(
+            annotation, "use list, tuple, dict, frozendict, set or frozenset"
+        )
 
     def _parse_enum(self, enum: type[Enum]) -> Shape:
         values = [member.value for member in enum]

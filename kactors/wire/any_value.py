@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Mapping
 from enum import Enum
 from functools import partial
+from itertools import batched, chain
 from typing import Any, Final
 
 from msgpack import ExtType, Timestamp, UnpackException, packb, unpackb
@@ -24,12 +25,12 @@ from kactors.wire.records import record_of
 from kactors.wire.registry import Registry
 
 ENCODABLE: Final = (
-    "None, bool, int, float, str, bytes, bytearray, list, tuple, dict, set, deque, a class of "
-    "datetime, UUID, Decimal, an Enum, a NamedTuple, a @message class, or a dataclass, attrs "
-    "class or pydantic model without __del__"
+    "None, bool, int, float, str, bytes, bytearray, list, tuple, dict, frozendict, set, deque, a "
+    "class of datetime, UUID, Decimal, an Enum, a NamedTuple, a @message class, or a dataclass, "
+    "attrs class or pydantic model without __del__"
 )
 #: What msgpack packs without asking, although it would not come back with its type.
-_DISGUISED: Final = frozenset({bytearray, memoryview, ExtType, Timestamp})
+_DISGUISED: Final = frozenset({bytearray, frozendict, memoryview, ExtType, Timestamp})
 _NESTED: Final = frozenset({list, dict, tuple})
 _FIXED_SIZE: Final = frozenset({type(None), bool, float})
 _BUFFER_BYTES: Final = 4096
@@ -43,12 +44,14 @@ _HEADS: Final[Mapping[type, ExtType]] = {
     tuple: ExtType(extensions.TUPLE, b""),
     set: ExtType(extensions.SET, b""),
     frozenset: ExtType(extensions.FROZENSET, b""),
+    frozendict: ExtType(extensions.FROZENDICT, b""),
     deque: ExtType(extensions.DEQUE, b""),
 }
 _CONTAINERS: Final[Mapping[int, Callable[[list[Any]], object]]] = {
     extensions.TUPLE: tuple,
     extensions.SET: set,
     extensions.FROZENSET: frozenset,
+    extensions.FROZENDICT: lambda items: frozendict(batched(items, 2, strict=True)),
     extensions.DEQUE: lambda items: deque(items[1:], maxlen=items[0]),
 }
 
@@ -137,6 +140,8 @@ class _Writer:
             if LEAVES.issuperset(map(type, items)) and LEAVES.issuperset(map(type, keys)):
                 return value
             return dict(zip(map(self._key, keys), map(self.form, items), strict=True))
+        if kind is frozendict:
+            return [_HEADS[kind], *map(self.form, chain.from_iterable(value.items()))]
         if kind in _HEADS:
             parts = self._forms(value)
             if kind is deque:

@@ -217,6 +217,9 @@ class _DecoderWriter(ExpressionWriter):
             return f"{distinct}({elements})"
         return elements
 
+    def _mapping(self, container: type, items: str) -> str:
+        return f"frozendict({items})" if container is frozendict else items
+
     def _flat_mapping(self, pair: str, names: str, x: str, field_path: str) -> tuple[str, str]:
         mapping = self._source.name("mapping", partial(_to_unique_mapping, field_path))
         text = f"{mapping}([{pair} for {names} in zip({x}[::2], {x}[1::2])])"

@@ -135,10 +135,12 @@ class _EncoderWriter(ExpressionWriter):
                 name = "dict"
             case Choice(cls) | RecordShape(cls) | Struct(cls) | Extended(cls):
                 name = self._source.name("cls", cls)
-            case Sequence(container):
+            case Sequence(container) | Mapping(_, _, container):
                 name = container.__name__
             case _:
-                name = "dict" if isinstance(shape, Mapping) else "tuple"
+                name = "tuple"
+        if name == "dict" and not self._tables.strict:  # it comes back as a dict
+            return f"(type({x}) is dict or type({x}) is frozendict)"
         return f"type({x}) is {name}"
 
     def _is_too_deep(self, right: str, x: str, depth: int) -> str:
@@ -150,6 +152,10 @@ class _EncoderWriter(ExpressionWriter):
         if container not in (set, frozenset):
             return elements
         return f"sorted({elements}, key={self._source.name('pack', pack)})"
+
+    def _mapping(self, container: type, items: str) -> str:
+        del container
+        return items
 
     def _flat_mapping(self, pair: str, names: str, x: str, field_path: str) -> tuple[str, str]:
         del field_path

@@ -88,7 +88,8 @@ class ExpressionWriter(ABC):
                 text = self._if(x, right, shape, x, location)
             case Plain():
                 fail = partial(self._refusal, location, PLAIN)
-                plain = self._source.name("plain", partial(checked_plain, fail, location))
+                check = partial(checked_plain, fail, location, self._tables.strict)
+                plain = self._source.name("plain", check)
                 text = f"{plain}({x}, depth - {level})"
             case Extended():
                 converted = self._extension(shape, x, location)
@@ -162,7 +163,7 @@ class ExpressionWriter(ABC):
                     for index, element in enumerate(elements)
                 )
                 text, length = f"({' '.join(parts)})", f" and len({x}) == {len(elements)}"
-            case Mapping(key, value):
+            case Mapping(key, value, container):
                 keys = self.expression(key, k, deeper, inside)
                 values = self.expression(value, v, deeper, inside)
                 if shape.by_map:
@@ -171,6 +172,7 @@ class ExpressionWriter(ABC):
                     text, length = self._flat_mapping(
                         f"({keys}, {values})", f"{k}, {v}", x, field_path
                     )
+                text = self._mapping(container, text)
         right = self._has_type(shape, x) + length
         name = self._source.name(
             "refuse", partial(_refuse_container, self._refusal, field_path, shape)
@@ -218,6 +220,10 @@ class ExpressionWriter(ABC):
     @abstractmethod
     def _sequence(self, container: type, elements: str, field_path: str) -> str:
         """Return the expression for a sequence, from that for the list of its elements."""
+
+    @abstractmethod
+    def _mapping(self, container: type, items: str) -> str:
+        """Return the expression for a mapping, from that for its converted items."""
 
     @abstractmethod
     def _flat_mapping(self, pair: str, names: str, x: str, field_path: str) -> tuple[str, str]:

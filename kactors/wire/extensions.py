@@ -17,6 +17,7 @@ from kactors.wire.errors import EncodeError, Malformed
 
 # The codes are part of stored data. Those from 16 on are in `SCALARS`.
 MESSAGE, INTEGER, TUPLE, SET, FROZENSET, DEQUE, RECORD, MEMBER, EXACT, DEFAULTS = range(10)
+FROZENDICT: Final = 10
 
 _MICROSECOND: Final = timedelta(microseconds=1)
 

@@ -26,20 +26,21 @@ _ORDINARY: Final = bytes(sorted({*range(256)} - {*_CONTAINERS, *_UNUSUAL}))
 _TO_UNUSUAL: Final = bytes.maketrans(_UNUSUAL, b"!" * len(_UNUSUAL))
 
 
-def checked_plain(fail: Fail, location: str, value: Any, depth: int) -> Any:
+def checked_plain(fail: Fail, location: str, exact: bool, value: Any, depth: int) -> Any:
     """Return ``value`` if it is plain, with at most ``depth`` nested lists and dicts.
 
-    Types must match exactly, because subclasses and tuples would be decoded as other types.
+    Types must match exactly, because subclasses and tuples would be decoded as other types. Only
+    a frozendict may stand for a dict, unless ``exact`` is set.
 
     Raises:
         TooDeep: the nesting is deeper than permitted.
     """
     if type(value) not in LEAVES:
-        _check_plain(fail, location, value, depth)
+        _check_plain(fail, location, value, depth, exact)
     return value
 
 
-def _check_plain(fail: Fail, field_path: str, value: Any, depth: int) -> None:
+def _check_plain(fail: Fail, field_path: str, value: Any, depth: int, exact: bool) -> None:
     if depth < 1:
         raise TooDeep(field_path)
     if type(value) is dict:
@@ -47,11 +48,13 @@ def _check_plain(fail: Fail, field_path: str, value: Any, depth: int) -> None:
             if type(key) is not str:
                 fail(key)
             if type(child) is not str and type(child) not in LEAVES:
-                _check_plain(fail, field_path, child, depth - 1)
+                _check_plain(fail, field_path, child, depth - 1, exact)
     elif type(value) is list:
         for child in value:
             if type(child) is not str and type(child) not in LEAVES:
-                _check_plain(fail, field_path, child, depth - 1)
+                _check_plain(fail, field_path, child, depth - 1, exact)
+    elif type(value) is frozendict and not exact:
+        _check_plain(fail, field_path, dict(value), depth, exact)
     else:
         fail(value)
 

@@ -24,7 +24,7 @@ from kactors.wire.errors import EncodeError, Malformed, UnknownField, Unresolved
 from kactors.wire.extensions import RECORD
 from kactors.wire.plain import LEAVES
 
-_EMPTY: Final = (list, dict, set, frozenset, tuple)
+_EMPTY: Final = (list, dict, frozendict, set, frozenset, tuple)
 
 
 @classes.frozen
@@ -191,6 +191,8 @@ def copy_mutable(value: Any) -> Any:
         return kind(value if LEAVES.issuperset(map(type, value)) else map(copy_mutable, value))
     if kind is dict:
         return {key: copy_mutable(part) for key, part in value.items()}
+    if kind is frozendict:
+        return frozendict(copy_mutable(dict(value)))
     if kind.__hash__ is not None or isinstance(value, Exception):
         return value
     duplicate, record = copy(value), record_of(kind)

@@ -4,7 +4,6 @@ import re
 import sys
 from collections.abc import Callable, Mapping
 from functools import partial
-from types import MappingProxyType
 from typing import Any, Final, TypeVar, overload
 
 from msgpack import unpackb
@@ -123,7 +122,7 @@ class Registry:
 
     def registered(self) -> Mapping[str, type]:
         """Return the classes by tag, sorted."""
-        return MappingProxyType(dict(sorted(self._tables.classes.items())))
+        return frozendict(sorted(self._tables.classes.items()))
 
     def tag_of(self, cls: type) -> str:
         """Return the tag of a message class.

@@ -126,10 +126,15 @@ class FixedTuple:
 
 @classes.frozen
 class Mapping:
-    """A ``dict``: a map if its keys are str or bytes, else an array ``[key, value, key, ...]``."""
+    """A mapping: a map if its keys are str or bytes, else an array ``[key, value, key, ...]``.
+
+    Attributes:
+        container: ``dict`` or ``frozendict``, which have the same bytes.
+    """
 
     key: "Shape"
     value: "Shape"
+    container: type = dict
 
     @property
     def by_map(self) -> bool:
@@ -142,7 +147,7 @@ class Mapping:
         return ("map",) if self.by_map else ("array",)
 
     def __str__(self) -> str:
-        return f"dict[{self.key}, {self.value}]"
+        return f"{self.container.__name__}[{self.key}, {self.value}]"
 
 
 @classes.frozen
@@ -282,8 +287,10 @@ def unhashable_part(shape: Shape) -> Shape | None:
     a list cannot be in a set in the first place.
     """
     match shape:
-        case Plain() | Mapping() | Message():
+        case Plain() | Message():
             return shape
+        case Mapping():
+            return shape if shape.container is dict else unhashable_part(shape.value)
         case Struct(cls) | Extended(cls) if getattr(cls, "__hash__", None) is None:
             return shape
         case Sequence():

@@ -14,8 +14,8 @@ from kactors.wire.plain import PLAIN, checked_plain, malformed, refuse, surely_p
 _LABEL = "a plain value"
 #: Refuses tuples and subclasses, which would come back as something else.
 _pack_strictly: Final[Callable[[object], bytes]] = Packer(strict_types=True).pack
-_to_encode = partial(checked_plain, partial(refuse, _LABEL, PLAIN), _LABEL)
-_decoded = partial(checked_plain, partial(malformed, _LABEL, PLAIN), _LABEL)
+_to_encode = partial(checked_plain, partial(refuse, _LABEL, PLAIN), _LABEL, False)
+_decoded = partial(checked_plain, partial(malformed, _LABEL, PLAIN), _LABEL, False)
 
 
 def encode_value(value: Any, limits: Limits = DEFAULT_LIMITS) -> bytes:

@@ -120,7 +120,7 @@ def _is_plain(value: Any, depth: int) -> bool:
         raise ValueError
 
     try:
-        checked_plain(fail, "a value", value, depth)
+        checked_plain(fail, "a value", False, value, depth)
     except ValueError, TooDeep:
         return False
     return True

@@ -10,7 +10,6 @@ Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/discovery`` of Kubernetes;
 import base64
 import hashlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from kactors import __version__
@@ -230,7 +229,7 @@ class Extensions(NamedTuple):
     """
 
     kinds: Sequence[Object] = ()
-    documents: Mapping[str, str] = MappingProxyType({})
+    documents: Mapping[str, str] = frozendict()
 
 
 async def extension_kinds(actor: Actor, config: HttpFrontConfig) -> Extensions:

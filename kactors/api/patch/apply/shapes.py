@@ -6,7 +6,6 @@ marks so. Other lists are sets, or have items that are identified by keys.
 
 from collections.abc import Mapping
 from functools import cache
-from types import MappingProxyType
 from typing import Any, Final
 
 import attrs
@@ -33,7 +32,7 @@ class Shape:
     atomic: bool = False
     named: bool = False
     keys: tuple[str, ...] = ()
-    defaults: Mapping[str, Any] = MappingProxyType({})
+    defaults: Mapping[str, Any] = frozendict()
     present: frozenset[str] = frozenset()
     holds: str = ""
 
