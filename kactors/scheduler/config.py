@@ -187,7 +187,7 @@ def _check_weights(profile: Profile) -> None:
 def _parse_extender(extender: Object) -> Extender:
     managed = extender.get("managedResources") or ()
     url: str = extender["urlPrefix"]
-    # Stricter than upstream's ``makeTransport``, because existing configurations rely on it.
+    # Stricter than upstream's ``makeTransport``, which verifies nothing without a CA.
     secure = extender.get("enableHTTPS") or url.startswith("https:")
     return Extender(
         url_prefix=url.rstrip("/"),

@@ -1,7 +1,7 @@
 """Validation of a scheduler's configuration, with upstream's error messages.
 
 Sources: kubernetes pkg/scheduler/apis/config/validation/validation.go,
-validation_pluginargs.go.
+validation_pluginargs.go; pkg/scheduler/framework/runtime/framework.go.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -19,208 +19,13 @@ from kactors.api.names import is_qualified_name
 from kactors.api.objects import Object, field
 from kactors.api.placement import PreferredSchedulingTerms, RequiredNodeAffinity
 from kactors.api.times import duration_or_none
+from kactors.scheduler.config_fields import ARGUMENTS, CONFIGURATION
 from kactors.scheduler.errors import ConfigurationError
+from kactors.scheduler.resources import is_extended
 
 API_VERSION: Final = "kubescheduler.config.k8s.io/v1"
-
-# The fields of a ``KubeSchedulerConfiguration``, and the types of their values.
-#
-# A file is read as strictly as upstream reads it: an unknown field, a quoted number or a number
-# where text belongs is an error with its path, and never an effect that was not meant.
-#
-# Source: kubernetes staging/src/k8s.io/kube-scheduler/config/v1/types.go, types_pluginargs.go.
-
-
-Check = Callable[[str, Any], Iterator[str]]
-"""Yields the errors of the value at a path; null counts as missing."""
-
-
-def _type_check(words: str, holds: Callable[[Any], bool]) -> Check:
-    def check_type(path: str, value: Any) -> Iterator[str]:
-        if not holds(value):
-            yield f"{path} is {value!r}: write {words}"
-
-    return check_type
-
-
-_text: Final = _type_check("text", lambda value: isinstance(value, str))
-_truth: Final = _type_check("true or false", lambda value: isinstance(value, bool))
-_integer: Final = _type_check(
-    "an integer, without quotes", lambda value: type(value) is int and abs(value) < 2**31
-)
-_number: Final = _type_check(
-    "a number, without quotes", lambda value: type(value) is int or type(value) is float
-)
-_duration: Final = _type_check(
-    "a duration such as 30s",
-    lambda value: isinstance(value, str) and duration_or_none(value) is not None,
-)
-_anything: Final = _type_check("a mapping", lambda value: isinstance(value, Mapping))
-
-
-def _mapping_check(fields: Mapping[str, Check]) -> Check:
-    def check_mapping(path: str, value: Any) -> Iterator[str]:
-        if not isinstance(value, Mapping):
-            yield f"{path or 'the configuration'} is {value!r}: write a mapping of fields"
-            return
-        start = f"{path}." if path else ""
-        for name, field_value in value.items():
-            if name not in fields:
-                yield f'unknown field "{start}{name}": use {", ".join(sorted(fields)) or "none"}'
-            elif field_value is not None:
-                yield from fields[name](f"{start}{name}", field_value)
-
-    return check_mapping
-
-
-def _list_check(item: Check) -> Check:
-    def check_list(path: str, value: Any) -> Iterator[str]:
-        if not isinstance(value, list | tuple):
-            yield f"{path} is {value!r}: write a list"
-            return
-        for index, element in enumerate(value):
-            yield from item(f"{path}[{index}]", element)
-
-    return check_list
-
-
-_PLUGIN: Final = _mapping_check({"name": _text, "weight": _integer})
-_POINT: Final = _mapping_check({"enabled": _list_check(_PLUGIN), "disabled": _list_check(_PLUGIN)})
-_POINTS: Final = (
-    "preEnqueue", "queueSort", "preFilter", "filter", "postFilter", "preScore", "score", "reserve",
-    "permit", "preBind", "bind", "postBind", "multiPoint",
-)  # fmt: skip
-#: The extension points for pod groups, which have fixed rules here.
-GROUP_POINTS: Final = ("placementGenerate", "placementScore", "podGroupPostFilter")
-_PROFILE: Final = _mapping_check(
-    {
-        "schedulerName": _text,
-        "percentageOfNodesToScore": _integer,
-        "plugins": _mapping_check(dict.fromkeys(_POINTS + GROUP_POINTS, _POINT)),
-        "pluginConfig": _list_check(_mapping_check({"name": _text, "args": _anything})),
-    }
-)
-_EXTENDER: Final = _mapping_check(
-    {
-        **dict.fromkeys(
-            ("urlPrefix", "filterVerb", "preemptVerb", "prioritizeVerb", "bindVerb"), _text
-        ),
-        "weight": _integer,
-        "enableHTTPS": _truth,
-        "tlsConfig": _mapping_check(
-            {
-                "insecure": _truth,
-                **dict.fromkeys(
-                    ("serverName", "certFile", "keyFile", "caFile", "certData", "keyData",
-                     "caData"), _text,
-                ),
-            }
-        ),
-        "httpTimeout": _duration,
-        "nodeCacheCapable": _truth,
-        "managedResources": _list_check(_mapping_check({"name": _text,
-            "ignoredByScheduler": _truth})),
-        "ignorable": _truth,
-    }
-)  # fmt: skip
-
-
-#: The whole file.
-CONFIGURATION: Final = _mapping_check(
-    {
-        "apiVersion": _text,
-        "kind": _text,
-        "parallelism": _integer,
-        "leaderElection": _mapping_check(
-            {
-                "leaderElect": _truth,
-                **dict.fromkeys(("leaseDuration", "renewDeadline", "retryPeriod"), _duration),
-                **dict.fromkeys(("resourceLock", "resourceName", "resourceNamespace"), _text),
-            }
-        ),
-        "clientConnection": _mapping_check(
-            {
-                **dict.fromkeys(("kubeconfig", "acceptContentTypes", "contentType"), _text),
-                "qps": _number,
-                "burst": _integer,
-            }
-        ),
-        "enableProfiling": _truth,
-        "enableContentionProfiling": _truth,
-        "percentageOfNodesToScore": _integer,
-        "podInitialBackoffSeconds": _integer,
-        "podMaxBackoffSeconds": _integer,
-        "profiles": _list_check(_PROFILE),
-        "extenders": _list_check(_EXTENDER),
-        "delayCacheUntilActive": _truth,
-    }
-)
-
-
-_RESOURCES: Final = _list_check(_mapping_check({"name": _text, "weight": _integer}))
-_SHAPE: Final = _list_check(_mapping_check({"utilization": _integer, "score": _integer}))
-_CONSTRAINT: Final = _mapping_check(
-    {
-        "maxSkew": _integer,
-        "topologyKey": _text,
-        "whenUnsatisfiable": _text,
-        "labelSelector": _anything,
-        "minDomains": _integer,
-        "nodeAffinityPolicy": _text,
-        "nodeTaintsPolicy": _text,
-        "matchLabelKeys": _list_check(_text),
-    }
-)
-_EXPRESSIONS: Final = _list_check(
-    _mapping_check({"key": _text, "operator": _text, "values": _list_check(_text)})
-)
-_TERM: Final = _mapping_check({"matchExpressions": _EXPRESSIONS, "matchFields": _EXPRESSIONS})
-_NODE_AFFINITY: Final = _mapping_check(
-    {
-        "requiredDuringSchedulingIgnoredDuringExecution": _mapping_check(
-            {"nodeSelectorTerms": _list_check(_TERM)}
-        ),
-        "preferredDuringSchedulingIgnoredDuringExecution": _list_check(
-            _mapping_check({"weight": _integer, "preference": _TERM})
-        ),
-    }
-)
-
-
-def _plugin_args_check(**fields: Check) -> Check:
-    return _mapping_check({"apiVersion": _text, "kind": _text, **fields})
-
-
-#: The arguments of the default plugins that take any.
-ARGUMENTS: Final[Mapping[str, Check]] = {
-    "DefaultPreemption": _plugin_args_check(
-        minCandidateNodesPercentage=_integer, minCandidateNodesAbsolute=_integer
-    ),
-    "DynamicResources": _plugin_args_check(filterTimeout=_duration, bindingTimeout=_duration),
-    "InterPodAffinity": _plugin_args_check(
-        hardPodAffinityWeight=_integer, ignorePreferredTermsOfExistingPods=_truth
-    ),
-    "NodeAffinity": _plugin_args_check(addedAffinity=_NODE_AFFINITY),
-    "NodeResourcesBalancedAllocation": _plugin_args_check(resources=_RESOURCES),
-    "NodeResourcesFit": _plugin_args_check(
-        ignoredResources=_list_check(_text),
-        ignoredResourceGroups=_list_check(_text),
-        scoringStrategy=_mapping_check(
-            {
-                "type": _text,
-                "resources": _RESOURCES,
-                "requestedToCapacityRatio": _mapping_check({"shape": _SHAPE}),
-            }
-        ),
-    ),
-    "PodTopologySpread": _plugin_args_check(
-        defaultConstraints=_list_check(_CONSTRAINT), defaultingType=_text
-    ),
-    "VolumeBinding": _plugin_args_check(bindTimeoutSeconds=_integer, shape=_SHAPE),
-}
-
-
 FIT: Final = "NodeResourcesFit"
+_REMOVED: Final = ("AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits")
 _STRATEGIES: Final = ("LeastAllocated", "MostAllocated", "RequestedToCapacityRatio")
 
 
@@ -240,7 +45,7 @@ def check_configuration(config: Object) -> None:
                 raise ConfigurationError(f"{path}: a second one for {entry['name']}: keep one")
             seen[entry["name"]] = None
             # Upstream checks the values for this one plugin only when it creates it.
-            values = entry["name"] != FIT or enables_fit(profile)
+            values = entry["name"] != FIT or _enables_fit(profile)
             check_arguments(entry["name"], entry.get("args"), f"{path}.args", values=values)
 
 
@@ -293,34 +98,99 @@ def _configuration_faults(config: Object) -> Iterator[FieldError]:
     if longest < initial:
         detail = "must be greater than or equal to PodInitialBackoffSeconds"
         yield invalid("podMaxBackoffSeconds", longest, detail)
-    for index, profile in enumerate(config.get("profiles") or ()):
-        yield from _profile_faults(f"profiles[{index}].", profile)
-    yield from _extender_faults(config.get("extenders") or ())
+    if (burst := field(config, "clientConnection", "burst") or 0) < 0:
+        yield invalid("clientConnection.burst", burst, "must be non-negative")
+    yield from _election_faults(config.get("leaderElection") or {})
+    profiles, extenders = config.get("profiles") or (), config.get("extenders") or ()
+    ignores_resources = any(
+        resource.get("ignoredByScheduler")
+        for extender in extenders
+        for resource in extender.get("managedResources") or ()
+    )
+    for index, profile in enumerate(profiles):
+        path, scheduler = f"profiles[{index}].", profile.get("schedulerName")
+        if not scheduler and (scheduler is not None or len(profiles) > 1):
+            yield required(f"{path}schedulerName")
+        if _queue_sort(profile) != _queue_sort(profiles[0]):
+            yield forbidden(f"{path}plugins.queueSort", "must be the same for all profiles")
+        has_fit = _enables_fit(profile) or FIT in _plugin_names(profile, "pluginConfig")
+        if ignores_resources and not has_fit:
+            yield required(f"{path}pluginConfig", f"ignoredByScheduler of an extender needs {FIT}")
+        yield from _profile_faults(path, profile)
+    yield from _extender_faults(extenders)
 
 
-def plugin_names(owner: Object, *path: str) -> list[str]:
+def _plugin_names(owner: Object, *path: str) -> list[str]:
     """Return the names in the list of plugins at a path."""
     return [entry.get("name") for entry in field(owner, *path) or ()]
 
 
-def enables_fit(profile: Object) -> bool:
+def _enables_fit(profile: Object) -> bool:
     """Return whether a profile enables NodeResourcesFit anywhere."""
     plugins = profile.get("plugins") or {}
-    is_default = {FIT, "*"}.isdisjoint(plugin_names(plugins, "multiPoint", "disabled"))
-    return is_default or any(FIT in plugin_names(plugins, point, "enabled") for point in plugins)
+    is_default = {FIT, "*"}.isdisjoint(_plugin_names(plugins, "multiPoint", "disabled"))
+    return is_default or any(FIT in _plugin_names(plugins, point, "enabled") for point in plugins)
 
 
 def _profile_faults(path: str, profile: Object) -> Iterator[FieldError]:
     yield from _range_faults(path, profile, "percentageOfNodesToScore", 0, 100)
-    for index, entry in enumerate(profile.get("pluginConfig") or ()):
-        if not entry.get("name"):
-            yield required(f"{path}pluginConfig[{index}].name")
     for point, chosen in (profile.get("plugins") or {}).items():
         for kind in ("enabled", "disabled"):
             for index, plugin in enumerate((chosen or {}).get(kind) or ()):
                 plugin_path = f"{path}plugins.{point}.{kind}[{index}]."
                 if not plugin.get("name"):
                     yield required(f"{plugin_path}name")
+    yield from _plugin_faults(f"{path}plugins", profile.get("plugins") or {})
+    yield from _plugin_config_faults(f"{path}pluginConfig", profile)
+
+
+def _plugin_faults(path: str, plugins: Object) -> Iterator[FieldError]:
+    for point in plugins:
+        names = _plugin_names(plugins, point, "enabled")
+        for name in dict.fromkeys(names):
+            if names.count(name) > 1:
+                yield duplicate(f"{path}.{point}.enabled", name)
+            if (point, name) == ("preScore", "DynamicResources"):
+                yield invalid(f"{path}.{point}.enabled", name, "does not implement that")
+
+
+def _plugin_config_faults(path: str, profile: Object) -> Iterator[FieldError]:
+    for index, entry in enumerate(profile.get("pluginConfig") or ()):
+        plugin, args = entry.get("name"), entry.get("args") or {}
+        if not plugin:
+            yield required(f"{path}[{index}].name")
+        if plugin in _REMOVED:
+            yield invalid(f"{path}[{index}]", plugin, "was removed: leave it out")
+        for name, wanted in (("apiVersion", API_VERSION), ("kind", f"{plugin}Args")):
+            if plugin in ARGUMENTS and (args.get(name) or wanted) != wanted:
+                yield not_supported(f"{path}[{index}].args.{name}", args[name], (wanted,))
+        scoring = args.get("scoringStrategy") if plugin == FIT and _enables_fit(profile) else None
+        if isinstance(scoring, Mapping) and not scoring.get("type"):
+            yield required(f"{path}[{index}].args.scoringStrategy.type")
+
+
+def _queue_sort(profile: Object) -> object:
+    """Return what upstream compares of the profiles' ``queueSort``."""
+    point = field(profile, "plugins", "queueSort") or {}
+    weights = [plugin.get("weight") or 0 for plugin in field(point, "enabled") or ()]
+    return _plugin_names(point, "enabled"), weights, _plugin_names(point, "disabled")
+
+
+def _election_faults(election: Object) -> Iterator[FieldError]:
+    if election.get("leaderElect") is False:
+        return
+    times = {
+        name: (duration_or_none(election.get(name) or "0s") or 0) / 1e9 or default
+        for name, default in (("leaseDuration", 15), ("renewDeadline", 10), ("retryPeriod", 2))
+    }
+    for name, seconds in times.items():
+        if seconds < 0:
+            yield invalid(f"leaderElection.{name}", election[name], "must be greater than zero")
+    if times["leaseDuration"] <= times["renewDeadline"]:
+        lease = f"{times['leaseDuration']:g}s"
+        yield invalid("leaderElection.leaseDuration", lease, "must be greater than renewDeadline")
+    if (lock := election.get("resourceLock") or "leases") != "leases":
+        yield not_supported("leaderElection.resourceLock", lock, ("leases",))
 
 
 def _extender_faults(extenders: Sequence[Object]) -> Iterator[FieldError]:
@@ -339,6 +209,8 @@ def _extender_faults(extenders: Sequence[Object]) -> Iterator[FieldError]:
             )
             if problems := is_qualified_name(name):
                 yield invalid(name_path, name, "; ".join(problems))
+            elif not is_extended(name):
+                yield invalid(name_path, name, "is an invalid extended resource name")
             if name in managed:
                 yield invalid(name_path, name, "duplicate extender managed resource name")
             managed[name] = None

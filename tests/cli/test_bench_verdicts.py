@@ -141,13 +141,13 @@ def test_the_ids_of_warnings_about_a_policy_name_it():
     Path("jobs.csv").write_text("arrival,cpu\n0,1\n")
     Path("own.yaml").write_text(
         "{apiVersion: kubescheduler.config.k8s.io/v1, kind: KubeSchedulerConfiguration, "
-        "leaderElection: {resourceLock: endpoints}}"
+        "profiles: [{pluginConfig: [{name: NodeName, args: {a: 1}}]}]}"
     )
     run(*TRACE, "--json=b.json")
 
     _, ids = judged(*TRACE, "--policy=p=own.yaml", "--baseline=b.json")
 
-    assert "scheduler-setting-differs:policy-p:leaderElection.resourceLock" in ids
+    assert "scheduler-setting-differs:policy-p:NodeName.args" in ids
     assert any(name.startswith("not-measured:p:") for name in ids)
 
 

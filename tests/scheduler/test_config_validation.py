@@ -32,6 +32,14 @@ def constraint(**fields: Any) -> Object:
     return {"defaultingType": "List", "defaultConstraints": [made]}
 
 
+def enabling(point: str, *names: str) -> Object:
+    return {"profiles": [{"plugins": {point: {"enabled": [{"name": name} for name in names]}}}]}
+
+
+def with_args(plugin: str, **args: Any) -> Object:
+    return {"profiles": [{"pluginConfig": [{"name": plugin, "args": args}]}]}
+
+
 WITHOUT_FIT = {"plugins": {"multiPoint": {"disabled": [{"name": "NodeResourcesFit"}]}}}
 IGNORING = {
     "urlPrefix": "http://a",
@@ -71,26 +79,6 @@ CONFIGURATIONS: list[tuple[Object, str]] = [
         {"extenders": [{"urlPrefix": "http://a", "managedResources": [{"name": "a b"}]}]},
         "managedResources[0].name",
     ),
-]
-
-
-@pytest.mark.parametrize(("fields", "message"), CONFIGURATIONS)
-def test_configurations_that_are_refused(fields: Object, message: str) -> None:
-    """The path and the reason are named."""
-    with pytest.raises(ConfigurationError) as caught:
-        SchedulerConfig.from_object({**VERSION, **fields})
-    assert message in str(caught.value)
-
-
-def enabling(point: str, *names: str) -> Object:
-    return {"profiles": [{"plugins": {point: {"enabled": [{"name": name} for name in names]}}}]}
-
-
-def with_args(plugin: str, **args: Any) -> Object:
-    return {"profiles": [{"pluginConfig": [{"name": plugin, "args": args}]}]}
-
-
-TOLERATED: list[tuple[Object, str]] = [
     ({"profiles": [{"schedulerName": "a"}, {}]}, "profiles[1].schedulerName: Required value"),
     ({"profiles": [{"schedulerName": ""}]}, "profiles[0].schedulerName: Required value"),
     (
@@ -110,19 +98,24 @@ TOLERATED: list[tuple[Object, str]] = [
     (enabling("preScore", "DynamicResources"), "does not implement"),
     (enabling("score", "ImageLocality", "ImageLocality"), "score.enabled: Duplicate"),
     (enabling("multiPoint", "NodeName", "NodeName"), "multiPoint.enabled: Duplicate"),
-    (
-        {"profiles": [{"plugins": {"preScore": {"disabled": [{"name": "*"}]}}}]},
-        "enable TaintToleration at preScore",
-    ),
+    (with_args("NodeResourcesFit", scoringStrategy="Most"), "write a mapping of fields"),
+    ({"profiles": [{"pluginConfig": [{}]}]}, "pluginConfig[0].name: Required value"),
 ]
 
 
-@pytest.mark.parametrize(("fields", "message"), TOLERATED)
-def test_a_mistake_that_leaves_the_meaning_clear_is_a_warning(fields: Object, message: str) -> None:
-    config = {**VERSION, **fields}
+@pytest.mark.parametrize(("fields", "message"), CONFIGURATIONS)
+def test_configurations_that_are_refused(fields: Object, message: str) -> None:
+    """The path and the reason are named."""
+    with pytest.raises(ConfigurationError) as caught:
+        SchedulerConfig.from_object({**VERSION, **fields})
+    assert message in str(caught.value)
+
+
+def test_a_missing_preparation_is_a_warning_because_upstream_starts_with_it() -> None:
+    config = {**VERSION, "profiles": [{"plugins": {"preScore": {"disabled": [{"name": "*"}]}}}]}
 
     assert SchedulerCore(SchedulerConfig.from_object(config)).frameworks
-    assert message in "; ".join(configuration_warnings(config))
+    assert "enable TaintToleration at preScore" in "; ".join(configuration_warnings(config))
 
 
 @pytest.mark.parametrize(("disabled", "warns"), [([], True), ([{"name": "DefaultBinder"}], False)])

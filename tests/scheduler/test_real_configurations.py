@@ -8,7 +8,6 @@ import attrs
 import pytest
 
 from kactors.scheduler.config import SchedulerConfig
-from kactors.scheduler.config_warnings import tolerated_faults
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.errors import ConfigurationError
 from kactors.scheduler.framework.expansion import missing_preparations
@@ -85,8 +84,6 @@ def ours(config):
         frameworks = frameworks_of(config)
     except ConfigurationError as problem:
         return str(problem)
-    if faults := [*tolerated_faults(config)]:
-        return str(faults)
     profiles = SchedulerConfig.from_object(config).profiles
     return [*map(plugins_of, frameworks, profiles, strict=True)], [*map(arguments_of, frameworks)]
 
