@@ -47,6 +47,8 @@ from kactors.scenario.runner.run_environment import beginning_of
 from kactors.system import platforms
 from kactors.transport.ca import CA_CERTIFICATE
 from kactors.transport.endpoint import split_endpoint
+from kactors.transport.http.client import ResponseParser
+from kactors.transport.http.messages import encode_head
 from kactors.transport.streams import ByteStream, Listener, StreamError, network_of
 
 _READ_BYTES: Final = 65_536
@@ -283,18 +285,21 @@ class PlayServer:
     async def _logs(self, name: str, namespace: str = "default", lines: int = 500) -> str:
         """Return the last lines of a pod's log, requested from an apiserver."""
         path = f"/api/v1/namespaces/{quote(namespace)}/pods/{quote(name)}/log"
-        request = (
-            f"GET {path}?tailLines={int(lines)} HTTP/1.0\r\nhost: play\r\n"
-            f"user-agent: page\r\nauthorization: Bearer {self._token}\r\n\r\n"
+        token = f"Bearer {self._token}".encode()
+        request = encode_head(
+            f"GET {path}?tailLines={int(lines)} HTTP/1.0".encode(),
+            [(b"host", b"play"), (b"user-agent", b"page"), (b"authorization", token)],
         )
         # The server acts as an API client itself. With HTTP/1.0, the body ends with the connection.
         number = self._new_connection_number()
         send, receive = trio.open_memory_channel[bytes](_UNREAD_MAX)
         self._clients[number] = send
         self.worlds.send({"kind": "open", "connection": number})
-        self.worlds.send({"kind": "data", "connection": number, "data": request.encode()})
-        answer = b"".join([data async for data in receive])
-        return answer.partition(b"\r\n\r\n")[2].decode("utf-8", "replace")
+        self.worlds.send({"kind": "data", "connection": number, "data": request})
+        response = ResponseParser()
+        async for data in receive:
+            response.feed(data)
+        return b"".join(response.pieces).decode("utf-8", "replace")
 
     async def _rewind(self, seconds: float | None = None, to_s: float | None = None) -> Any:
         """Set the time back; return the status of the cluster at that time.

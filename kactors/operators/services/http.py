@@ -1,11 +1,18 @@
 """A small HTTP server for asyncio."""
 
 import asyncio
+import sys
 from collections.abc import Callable, Mapping
-from http import HTTPStatus
+from typing import Final
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 import attrs
+
+from kactors.transport.http.messages import MalformedMessage, Request, head_of
+from kactors.transport.http.server import HttpLimits, RequestParser
+
+_LIMITS: Final = HttpLimits(body_bytes=sys.maxsize)
+_READ_BYTES: Final = 1 << 16
 
 
 @attrs.frozen
@@ -40,14 +47,14 @@ async def serve_requests(port: int, answer: Callable[[ServiceRequest], ServiceRe
     """Answer requests until cancelled."""
 
     async def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        parser = RequestParser(_LIMITS)
         try:
-            while True:
-                request = await _read_request(reader, writer)
-                _write_response(writer, request, answer(request))
+            while request := await _read_request(parser, reader, writer):
+                _write_response(writer, request, answer(_service_request(request)))
                 await writer.drain()
-                if "close" in request.headers.get("connection", "").lower():
+                if not request.keep_alive:
                     return
-        except asyncio.IncompleteReadError, asyncio.LimitOverrunError, OSError, ValueError:
+        except MalformedMessage, OSError, ValueError:
             pass  # the connection has ended, or this is no HTTP
         finally:
             writer.close()
@@ -57,40 +64,37 @@ async def serve_requests(port: int, answer: Callable[[ServiceRequest], ServiceRe
 
 
 async def _read_request(
-    reader: asyncio.StreamReader, writer: asyncio.StreamWriter
-) -> ServiceRequest:
-    head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
-    first, *lines = head.rstrip("\r\n").split("\r\n")
-    method, target, _ = first.split(" ")
-    fields = (line.partition(":") for line in lines)
-    headers = {name.strip().lower(): value.strip() for name, _, value in fields}
-    if headers.get("expect", "").lower() == "100-continue":
-        writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
-    if headers.get("transfer-encoding", "").lower() == "chunked":
-        body = await _read_chunks(reader)
-    else:
-        body = await reader.readexactly(int(headers.get("content-length", 0)))
-    url = urlsplit(target)
+    parser: RequestParser, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+) -> Request | None:
+    """Return the next request; None if the connection ends before it is complete."""
+    has_invited_body = False
+    while not parser.requests:
+        if parser.expects and parser.in_body and not has_invited_body:
+            writer.write(head_of(100, ()))
+            has_invited_body = True
+        data = await reader.read(_READ_BYTES)
+        if not data:
+            return None
+        parser.feed(data)
+    request = parser.requests.popleft()
+    # As S3 does, invite even a body that is empty or has arrived already.
+    if request.header(b"expect").lower() == "100-continue" and not has_invited_body:
+        writer.write(head_of(100, ()))
+    return request
+
+
+def _service_request(request: Request) -> ServiceRequest:
+    url = urlsplit(request.target)
     query = dict(parse_qsl(url.query, keep_blank_values=True))
-    return ServiceRequest(method, unquote(url.path), query, headers, body)
-
-
-async def _read_chunks(reader: asyncio.StreamReader) -> bytes:
-    """Return the body of a chunked request."""
-    body = bytearray()
-    while size := int((await reader.readuntil(b"\r\n")).partition(b";")[0], 16):
-        body += (await reader.readexactly(size + 2))[:-2]
-    while await reader.readuntil(b"\r\n") != b"\r\n":
-        pass  # trailers
-    return bytes(body)
+    headers = {name.decode(): value.decode("latin-1") for name, value in request.headers}
+    return ServiceRequest(request.method, unquote(url.path), query, headers, request.body)
 
 
 def _write_response(
-    writer: asyncio.StreamWriter, request: ServiceRequest, answer: ServiceResponse
+    writer: asyncio.StreamWriter, request: Request, answer: ServiceResponse
 ) -> None:
     headers = {"Content-Length": str(len(answer.body)), **answer.headers}
-    lines = [f"HTTP/1.1 {answer.status} {HTTPStatus(answer.status).phrase}"]
-    lines += [f"{name}: {value}" for name, value in headers.items()]
-    writer.write("\r\n".join([*lines, "", ""]).encode("latin-1"))
+    encoded = [(name.encode(), value.encode("latin-1")) for name, value in headers.items()]
+    writer.write(head_of(answer.status, encoded))
     if request.method != "HEAD":
         writer.write(answer.body)

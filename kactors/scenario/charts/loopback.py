@@ -9,6 +9,7 @@ import time  # noqa: TID251 - the client is a real process
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
+from functools import partial
 from http import HTTPStatus
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -17,13 +18,15 @@ from typing import Final
 from kactors.api.objects import Object
 from kactors.api.redaction import REDACTED
 from kactors.system.signals import uninterrupted
+from kactors.transport.http.messages import MalformedMessage, Request, head_of
+from kactors.transport.http.server import HttpLimits, RequestParser
 
 Answer = Callable[[str, str], Object | None]
 """Takes the target and the ``Accept`` header of a GET; returns None if nothing is there."""
 
 #: The file with the address and the token, in the client's working directory.
 KUBECONFIG: Final = "kactors-kubeconfig"
-_HEAD_MAX: Final = 1 << 16
+_LIMITS: Final = HttpLimits(head_bytes=1 << 16, body_bytes=0)
 #: A pipe would not show the client's end: a script around it may close or hand on its streams.
 _POLL_S: Final = 0.01
 
@@ -105,33 +108,36 @@ class _Port:
 
     def _accept(self) -> None:
         with suppress(BlockingIOError, ConnectionError):
-            client, head = self._stack.enter_context(self._listener.accept()[0]), bytearray()
+            client = self._stack.enter_context(self._listener.accept()[0])
             client.settimeout(self._timeout)
-            self._selector.register(client, selectors.EVENT_READ, lambda: self._read(client, head))
+            read = partial(self._read, client, RequestParser(_LIMITS))
+            self._selector.register(client, selectors.EVENT_READ, read)
 
-    def _read(self, client: socket.socket, head: bytearray) -> None:
-        with suppress(ConnectionError):
-            head += (data := client.recv(_HEAD_MAX))
-            if b"\r\n\r\n" in head:
-                status, document = self._respond(head.decode("latin-1"))
-                head.clear()
-                client.sendall(_response(status, document))
-                if status in {HTTPStatus.OK, HTTPStatus.NOT_FOUND}:
-                    return
-            elif data and len(head) < _HEAD_MAX:
+    def _read(self, client: socket.socket, parser: RequestParser) -> None:
+        with suppress(ConnectionError, MalformedMessage):
+            if self._serve(client, parser):
                 return
         self._selector.unregister(client)
         client.close()
 
-    def _respond(self, head: str) -> tuple[HTTPStatus, Object | None]:
-        request, *lines = head.split("\r\n")
-        headers = {name.lower(): text for name, _, text in (line.partition(": ") for line in lines)}
+    def _serve(self, client: socket.socket, parser: RequestParser) -> bool:
+        """Answer the requests that have arrived; return whether the connection stays open."""
+        data = client.recv(_LIMITS.head_bytes)
+        parser.feed(data)
+        while parser.requests:
+            status, document = self._respond(parser.requests.popleft())
+            client.sendall(_response(status, document))
+            if status not in {HTTPStatus.OK, HTTPStatus.NOT_FOUND}:
+                return False
+        return bool(data)
+
+    def _respond(self, request: Request) -> tuple[HTTPStatus, Object | None]:
         credentials = b"Basic " + b64encode(f"helm:{self.token}".encode())
-        if not secrets.compare_digest(headers.get("authorization", "").encode(), credentials):
+        if not secrets.compare_digest(request.header(b"authorization").encode(), credentials):
             return HTTPStatus.UNAUTHORIZED, None
-        if not request.startswith("GET "):
+        if request.method != "GET":
             return HTTPStatus.METHOD_NOT_ALLOWED, None
-        document = self._answer(request.split(" ")[1], headers.get("accept", ""))
+        document = self._answer(request.target, request.header(b"accept"))
         return HTTPStatus.NOT_FOUND if document is None else HTTPStatus.OK, document
 
 
@@ -142,5 +148,5 @@ def _response(status: HTTPStatus, document: Object | None) -> bytes:
             *document["apiVersion"].split("/")
         )
     body = b"" if document is None else json.dumps(document, default=str).encode()
-    head = f"HTTP/1.1 {status.value} {status.phrase}\r\nContent-Type: {media_type}\r\n"
-    return f"{head}Content-Length: {len(body)}\r\n\r\n".encode() + body
+    headers = [(b"content-type", media_type.encode()), (b"content-length", b"%d" % len(body))]
+    return head_of(status, headers) + body

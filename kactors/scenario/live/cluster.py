@@ -7,7 +7,7 @@ two.
 
 from collections.abc import Awaitable, Callable, Iterable
 from types import SimpleNamespace
-from typing import Any, Final, TypeVar
+from typing import Any, TypeVar
 
 import attrs
 import trio  # noqa: TID251 - live-only module
@@ -27,6 +27,8 @@ from kactors.runtime.live import LiveHost
 from kactors.runtime.probes import Probes
 from kactors.runtime.sim.unhandled import UnhandledErrors
 from kactors.scenario.live.observer import LiveObserver, LiveTruth
+from kactors.transport.http.client import ResponseParser
+from kactors.transport.http.messages import MalformedMessage, encode_head
 
 ResultT = TypeVar("ResultT")
 
@@ -183,9 +185,6 @@ class LiveCluster:
         return traffic
 
 
-_REQUEST: Final = b"GET %s HTTP/1.0\r\nConnection: close\r\n\r\n"
-
-
 async def call_service(traffic: Traffic, source: str, truth: LiveTruth) -> None:
     """Call a Service repeatedly until cancelled.
 
@@ -215,13 +214,21 @@ async def _call(traffic: Traffic, source: str, truth: LiveTruth) -> None:
 
 
 async def _ask(ip: str, port: int, page: str) -> CallOutcome:
-    """Send one request; return its outcome."""
+    """Send one request; return its outcome. Without a page, any answer counts, not only HTTP."""
+    request = encode_head(f"GET {page or '/'} HTTP/1.0".encode(), [(b"connection", b"close")])
+    response = ResponseParser()
     try:
         async with await trio.open_tcp_stream(loopback_of(ip), port_of(port)) as stream:
-            await stream.send_all(_REQUEST % (page or "/").encode())
-            answer = await stream.receive_some()
-            if page and answer and answer.partition(b" ")[2][:1] not in (b"2", b"3"):
-                return CallOutcome.FAILED
-            return CallOutcome.SERVED if answer else CallOutcome.REFUSED
+            await stream.send_all(request)
+            async for data in stream:
+                if not page:
+                    return CallOutcome.SERVED
+                response.feed(data)
+                if response.begun:
+                    is_success = 200 <= response.status < 400
+                    return CallOutcome.SERVED if is_success else CallOutcome.FAILED
+    except MalformedMessage:
+        return CallOutcome.FAILED
     except OSError, trio.BrokenResourceError:
-        return CallOutcome.REFUSED
+        pass
+    return CallOutcome.REFUSED

@@ -22,6 +22,7 @@ from kactors.interpreter import classes
 from kactors.runtime import fail_after
 from kactors.transport.http.messages import Header, MalformedMessage, Response, encode_head
 from kactors.transport.streams import ByteStream, StreamBroken, StreamNetwork
+from kactors.transport.streams.base import BegunStream
 from kactors.transport.streams.tls import BY_HOST_CLOCK
 
 #: Maximum bytes of a response that is read as a whole.
@@ -29,16 +30,26 @@ BODY_MAX: Final = 16 << 20
 _IDLE_MAX: Final = 8
 
 
-class _ResponseParser:
-    """Collects the parts of one response that httptools reads."""
+class ResponseParser:
+    """An incremental parser of one response.
 
-    def __init__(self, *, head: bool) -> None:
+    Args:
+        head: whether it answers a ``HEAD`` request, and so has no body.
+
+    Attributes:
+        begun: whether the status and the headers have arrived.
+        pieces: the parts of the body that nobody has taken yet.
+        rest: the bytes after a response that changes the protocol.
+    """
+
+    def __init__(self, *, head: bool = False) -> None:
         self.status = 0
         self.headers: list[Header] = []
         self.pieces: deque[bytes] = deque()
         self.begun = False
         self.complete = False
         self.keep_alive = False
+        self.rest = b""
         self._head = head
         self._parser = httptools.HttpResponseParser(self)
         # Like Go's client, accept the bare line feeds of shell scripts, and chunks with a length.
@@ -47,18 +58,23 @@ class _ResponseParser:
         )
 
     def feed(self, data: bytes) -> None:
+        """Parse the next bytes of the connection. Raises: `MalformedMessage`."""
         try:
             self._parser.feed_data(data)
         except (httptools.HttpParserError, httptools.HttpParserUpgrade) as problem:
             if not self.complete:
                 raise MalformedMessage(502, f"the answer is no HTTP/1.1: {problem}") from problem
             self.keep_alive = False  # surplus bytes spoil only the connection
+            if isinstance(problem, httptools.HttpParserUpgrade):
+                self.rest = data[problem.args[0] :]
 
     def on_header(self, name: bytes, value: bytes) -> None:
+        """Add a header, but no trailer (called by httptools)."""
         if not self.begun:
             self.headers.append((name.lower(), value.rstrip()))
 
     def on_headers_complete(self) -> None:
+        """Finish the head, or skip an interim response (called by httptools)."""
         status = self._parser.get_status_code()
         if self.begun:
             self.keep_alive = False
@@ -69,10 +85,12 @@ class _ResponseParser:
             self.keep_alive = self._parser.should_keep_alive()
 
     def on_body(self, body: bytes) -> None:
+        """Add a part of the body (called by httptools)."""
         if not self.complete:
             self.pieces.append(body)
 
     def on_message_complete(self) -> None:
+        """Finish the response (called by httptools)."""
         self.complete = self.complete or self.begun
 
 
@@ -87,7 +105,7 @@ class Answer:
     status: int
     headers: Sequence[Header]
     _stream: ByteStream
-    _parser: _ResponseParser
+    _parser: ResponseParser
 
     async def read(self) -> bytes:
         """Return the next bytes of the body; empty at its end. Raises: `StreamError`."""
@@ -197,6 +215,22 @@ class HttpClient:
             else:
                 await stream.aclose()
 
+    async def upgrade(self, target: str, protocol: str, headers: Sequence[Header]) -> ByteStream:
+        """Ask with a ``POST`` for another protocol; return the connection, which the caller closes.
+
+        Raises:
+            StreamError: there is no connection, or it was lost.
+            MalformedMessage: the server has not switched to the protocol.
+        """
+        offer = [(b"connection", b"Upgrade"), (b"upgrade", protocol.encode()), *headers]
+        message = self._encode_request("POST", target, offer, b"")
+        stream, parser = await self._send_and_await_head(message, head=False)
+        if parser.status != 101:
+            await stream.aclose()
+            reason = b"".join(parser.pieces)[:200].decode(errors="replace")
+            raise MalformedMessage(502, f"the answer has the status {parser.status}: {reason}")
+        return BegunStream(stream, parser.rest) if parser.rest else stream
+
     def _encode_request(
         self, method: str, target: str, headers: Sequence[Header], body: bytes
     ) -> bytes:
@@ -209,7 +243,7 @@ class HttpClient:
 
     async def _send_and_await_head(
         self, message: bytes, *, head: bool
-    ) -> tuple[ByteStream, _ResponseParser]:
+    ) -> tuple[ByteStream, ResponseParser]:
         """Send a request, over an idle connection if one still works; return the answer's head."""
         while self._idle:
             stream = self._idle.pop()
@@ -223,8 +257,8 @@ class HttpClient:
     @staticmethod
     async def _send_and_read_head(
         stream: ByteStream, message: bytes, *, head: bool
-    ) -> _ResponseParser:
-        parser = _ResponseParser(head=head)
+    ) -> ResponseParser:
+        parser = ResponseParser(head=head)
         async with AsyncExitStack() as unless_answered:
             unless_answered.push_async_callback(stream.aclose)
             await stream.send_all(message)

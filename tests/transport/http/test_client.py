@@ -4,7 +4,7 @@ import pytest
 
 from kactors.runtime import cancel_scope, current_host, fail_after, open_nursery
 from kactors.transport.http.client import HttpClient
-from kactors.transport.http.messages import Response
+from kactors.transport.http.messages import MalformedMessage, Response
 from kactors.transport.streams import StreamBroken
 from tests.transport.http.serving import served
 
@@ -32,6 +32,44 @@ def test_kept_alive_connections_are_closed_after_a_cancellation(run, cancelled):
 
         with fail_after(30):
             assert [await stream.receive_some() for stream in streams] == [b"", b""]
+
+    run(main)
+
+
+async def upgraded_with(two, data):
+    """Return what follows the upgrade at a server that sends these bytes, and then closes."""
+    listener = await two.server.listen(0)
+
+    async def serve():
+        stream = await listener.accept()
+        await stream.receive_some()
+        await stream.send_all(data)
+        await stream.aclose()
+
+    current_host().spawn(serve)
+    try:
+        stream = await HttpClient(two.client, two.address, listener.port).upgrade("/", "SPDY", ())
+    finally:
+        await listener.aclose()
+    rest = b""
+    while more := await stream.receive_some():
+        rest += more
+    await stream.aclose()
+    return rest
+
+
+def test_an_upgrade_keeps_the_bytes_that_arrive_with_its_response(run):
+    async def main(two):
+        head = b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY\r\n\r\n"
+        assert await upgraded_with(two, head + b"\x80frame") == b"\x80frame"
+
+    run(main)
+
+
+def test_a_refused_upgrade_names_the_status_and_the_reason(run):
+    async def main(two):
+        with pytest.raises(MalformedMessage, match="status 403: gone"):
+            await upgraded_with(two, b"HTTP/1.1 403 Forbidden\r\nContent-Length: 4\r\n\r\ngone")
 
     run(main)
 

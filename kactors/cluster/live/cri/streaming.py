@@ -19,12 +19,13 @@ from kactors.api.objects import Object
 from kactors.node.errors import ConnectionRefused
 from kactors.node.runtime.shell import CommandNotFound, SizedTerminal, Terminal
 from kactors.runtime.live import LiveHost
+from kactors.transport.http.client import HttpClient
+from kactors.transport.http.messages import MalformedMessage
 from kactors.transport.http.spdy import SpdySession, SpdyStream
-from kactors.transport.streams import ByteStream, StreamBroken, StreamError, network_of
+from kactors.transport.streams import StreamBroken, StreamError, network_of
 
 _COMMANDS: Final = "v4.channel.k8s.io"
 _PORTS: Final = "portforward.k8s.io"
-_HEAD_MAX: Final = 16_384
 _NOT_FOUND: Final = ("executable file not found", "no such file or directory")
 
 
@@ -43,23 +44,20 @@ class StreamingServer:
         """Connect to a URL, and start a SPDY session. Raises: `StreamError`."""
         parts = urlsplit(url)
         assert parts.hostname is not None, "a runtime answers with a whole URL"
-        stream = await network_of(self.host).connect(parts.hostname, parts.port or 80)
+        client = HttpClient(network_of(self.host), parts.hostname, parts.port or 80)
+        target = parts.path + (f"?{parts.query}" if parts.query else "")
+        version = (b"x-stream-protocol-version", protocol.encode())
         try:
-            target = parts.path + (f"?{parts.query}" if parts.query else "")
-            await stream.send_all(
-                f"POST {target} HTTP/1.1\r\nHost: {parts.netloc}\r\nConnection: Upgrade\r\n"
-                f"Upgrade: SPDY/3.1\r\nX-Stream-Protocol-Version: {protocol}\r\n"
-                "Content-Length: 0\r\n\r\n".encode()
-            )
-            rest = await _read_upgrade_response(stream)
+            stream = await client.upgrade(target, "SPDY/3.1", [version])
+        except MalformedMessage as problem:
+            raise _UpgradeRefused(f"{parts.netloc} does not speak SPDY: {problem}") from problem
 
-            async def receive() -> bytes:
-                nonlocal rest
-                data, rest = rest, b""
-                with suppress(StreamBroken):
-                    return data or await stream.receive_some()
-                return b""
+        async def receive() -> bytes:
+            with suppress(StreamBroken):
+                return await stream.receive_some()
+            return b""
 
+        try:
             session = SpdySession(receive, stream.send_all)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(session.accept)
@@ -122,22 +120,6 @@ class StreamingServer:
                 nursery.cancel_scope.cancel()
         if problem:
             raise ConnectionRefused(problem.decode(errors="replace"))
-
-
-async def _read_upgrade_response(stream: ByteStream) -> bytes:
-    """Read the response that switches to SPDY; return the bytes after it."""
-    data = b""
-    while b"\r\n\r\n" not in data and len(data) < _HEAD_MAX:
-        more = await stream.receive_some()
-        if not more:
-            break
-        data += more
-    head, _, rest = data.partition(b"\r\n\r\n")
-    if b" 101 " not in head.partition(b"\r\n")[0]:
-        raise _UpgradeRefused(
-            f"{stream.peer} does not speak SPDY: {data[:200].decode(errors='replace')}"
-        )
-    return rest
 
 
 class _UpgradeRefused(StreamError):

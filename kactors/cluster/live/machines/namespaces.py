@@ -14,12 +14,14 @@ from ipaddress import ip_address, ip_network
 from typing import Final
 from urllib.parse import urlsplit
 
+import h11
 import trio  # noqa: TID251 - live-only module
 
 from kactors.cluster.live.errors import LiveClusterError
 from kactors.runtime.live import LiveHost
 from kactors.transport.endpoint import split_endpoint
 from kactors.transport.errors import EndpointError
+from kactors.transport.http.messages import encode_head, head_of
 from kactors.transport.streams.live import BACKLOG, LiveStreamNetwork
 from kactors.transport.tcp import TcpTransport
 
@@ -193,33 +195,36 @@ class WayOut:
     async def _serve(self, client: trio.SocketStream) -> None:
         """Forward a connection if it comes from a node."""
         async with client:
-            with suppress(OSError, trio.BrokenResourceError, trio.TooSlowError, ValueError):
+            with suppress(
+                OSError, ValueError, h11.ProtocolError, trio.BrokenResourceError, trio.TooSlowError
+            ):
                 if ip_address(client.socket.getpeername()[0]) not in _NODES:
                     return
                 await self._forward(client)
 
     async def _forward(self, client: trio.SocketStream) -> None:
         """Read a request, connect to its target, and copy bytes in both directions."""
-        data = b""
-        while b"\r\n\r\n" not in data and len(data) < _HEAD_MAX:
-            more = await client.receive_some(_PIECE)
-            if not more:
-                return
-            data += more
-        first, _, rest = data.partition(b"\r\n")
-        method, target, version = first.decode("latin-1").split()
-        url = urlsplit(f"//{target}" if method == "CONNECT" else target)
+        # Unlike `RequestParser`, h11 can stop after the head, and leave the body as it was sent.
+        parser = h11.Connection(h11.SERVER, max_incomplete_event_size=_HEAD_MAX)
+        while (request := parser.next_event()) is h11.NEED_DATA:
+            parser.receive_data(await client.receive_some(_PIECE))
+        if not isinstance(request, h11.Request):
+            return
+        is_tunnel = request.method == b"CONNECT"
+        target = request.target.decode()
+        url = urlsplit(f"//{target}" if is_tunnel else target)
         server = await self._connect(url.hostname or "", url.port or 80)
         if server is None:
-            await client.send_all(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")
+            await client.send_all(head_of(403, [(b"content-length", b"0")]))
             return
         async with server:
-            if method == "CONNECT":
-                await client.send_all(b"HTTP/1.1 200 Connection established\r\n\r\n")
-                begun = data.partition(b"\r\n\r\n")[2]
+            begun, _ = parser.trailing_data
+            if is_tunnel:
+                await client.send_all(head_of(200, ()))
             else:
                 path = url._replace(scheme="", netloc="").geturl() or "/"
-                begun = f"{method} {path} {version}\r\n".encode("latin-1") + rest
+                line = b"%b %b HTTP/%b" % (request.method, path.encode(), request.http_version)
+                begun = encode_head(line, request.headers.raw_items()) + begun
             if begun:
                 await server.send_all(begun)
             async with trio.open_nursery() as nursery:

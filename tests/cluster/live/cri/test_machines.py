@@ -167,7 +167,7 @@ async def _proxied(root: Path) -> None:
         await nursery.start(WayOut(made.switch, lambda _: True, 3129).run)
 
         async def connect(host: str, proxy: int) -> str:
-            request = f"CONNECT 127.0.0.1:{port} HTTP/1.1\\r\\n\\r\\nhello"
+            request = f"CONNECT 127.0.0.1:{port} HTTP/1.1\\r\\nHost: echo\\r\\n\\r\\nhello"
             script = f"printf '{request}' | busybox nc -w {PATIENCE} {ADDRESS} {proxy}"
             around = ["nsenter", f"--target={made.pid(host)}", "--net", "--", "sh", "-c"]
             done = await trio.run_process([*around, script], capture_stdout=True, check=False)
