@@ -1,15 +1,16 @@
 # kactors with its tracer, helm and kubectl. docs/guides/docker.md has the options to run it with.
+# The images are Debian 13, because orjson's wheel needs glibc 2.39 and the last stage has no compiler.
 ARG PYTHON=3.15
 
 # This stage has gcc, so the wheel gets a tracer if the processor is supported.
-FROM python:${PYTHON}-bookworm AS build
+FROM python:${PYTHON}-trixie AS build
 COPY . /source
 RUN pip wheel --no-cache-dir --no-deps --wheel-dir /wheels /source
 
 # Charts and kustomizations are rendered by helm and kubectl, which come from their makers.
-FROM python:${PYTHON}-bookworm AS tools
-ARG HELM=v3.19.0
-ARG KUBECTL=v1.34.1
+FROM python:${PYTHON}-trixie AS tools
+ARG HELM=v4.3.3
+ARG KUBECTL=v1.38.0
 WORKDIR /tools
 RUN arch="$(dpkg --print-architecture)" \
     && helm="helm-${HELM}-linux-${arch}.tar.gz" \
@@ -21,7 +22,7 @@ RUN arch="$(dpkg --print-architecture)" \
     && tar -xzf "${helm}" --strip-components=1 --no-same-owner "linux-${arch}/helm" \
     && chmod +x kubectl
 
-FROM python:${PYTHON}-slim-bookworm
+FROM python:${PYTHON}-slim-trixie
 COPY --from=tools /tools/helm /tools/kubectl /usr/local/bin/
 # The kernel's headers give system calls their names in traces and warnings.
 RUN apt-get update \

@@ -13,17 +13,19 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with: {python-version: "3.15"}
       - uses: ./
       - run: kactors run scenarios/master_loss.py --seed 7 --report report.html
-      - run: kactors hunt ipv6-alone --seeds 4
+      - run: kactors hunt ipv6-alone --runs 4
   docker:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
+        with: {go-version: "1.27"}
       - run: docker build -t kactors .
       - run: CGO_ENABLED=0 go build -o manager docs/guides/operators/native/main.go
       - run: >-

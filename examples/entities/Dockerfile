@@ -1,9 +1,9 @@
 # From the root of the repository: docker build -f examples/entities/Dockerfile -t bank:1 .
-FROM python:3.15-slim AS build
+FROM python:3.15-slim-trixie AS build
 COPY . /source
 RUN pip wheel --no-cache-dir --no-deps --wheel-dir /wheels /source
 
-FROM python:3.15-slim
+FROM python:3.15-slim-trixie
 # A live node needs only these of kactors' dependencies; the others are for simulations and tools.
 RUN pip install --no-cache-dir attrs crc32c cryptography msgpack prometheus-client sortedcontainers
 RUN pip install --no-cache-dir fastapi uvicorn wsproto

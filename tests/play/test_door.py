@@ -78,6 +78,8 @@ def test_a_stopped_cluster_answers_and_is_followed_step_by_step(door: Door) -> N
     assert "seen" in door.run(f"kubectl exec {pod} -- echo seen")
     door.run("kactors play speed 5")
     assert "started" in door.run(f"kubectl logs {pod}")
+    shown = ask(PlayDirectory(door.folder / "kactors-play"), "logs", name=pod.removeprefix("pod/"))
+    assert shown == door.run(f"kubectl logs {pod}")
     assert "deployed" in door.run(f"helm install shop {CHART} --wait --timeout 180s")
 
 

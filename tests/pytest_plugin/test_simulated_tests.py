@@ -5,7 +5,6 @@ import os
 import re
 import shlex
 import sys
-from pathlib import Path
 from xml.etree import ElementTree as ET
 
 import pytest
@@ -15,8 +14,6 @@ from kactors.system.platforms import IS_LINUX
 
 pytest_plugins = "pytester"
 
-#: Where tox installs the oldest pytest that kactors supports, with a pytest-asyncio of its time.
-OLDEST = Path(sys.prefix, "oldest_pytest")
 PLUGINS = ("kactors.pytest_plugin", "pytest_asyncio.plugin", "anyio.pytest_plugin")
 RACE = """
 import asyncio, pytest
@@ -42,14 +39,6 @@ async def race(notify):
 """
 
 
-@pytest.fixture(params=["newest", pytest.param("oldest", marks=pytest.mark.slow)])
-def any_pytest(request, monkeypatch):
-    if request.param == "oldest":
-        if not OLDEST.is_dir():
-            pytest.skip("tox installs the oldest pytest")
-        monkeypatch.setenv("PYTHONPATH", str(OLDEST), prepend=os.pathsep)
-
-
 @pytest.fixture
 def run(pytester, monkeypatch):
     """Run a session; its result has the outcome and the text of each test."""
@@ -57,8 +46,6 @@ def run(pytester, monkeypatch):
     monkeypatch.setenv("PYTEST_PLUGINS", ",".join(PLUGINS))
     pytester.makeini(
         "[pytest]\nfilterwarnings = error\n  ignore:This process\n"
-        # The oldest pytest-asyncio calls functions that Python deprecates.
-        "  ignore:'asyncio.*is deprecated:DeprecationWarning:pytest_asyncio.plugin\n"
         "asyncio_default_fixture_loop_scope = function"
     )
 
@@ -82,7 +69,6 @@ def are_as_named(outcomes):
     return bool(outcomes)
 
 
-@pytest.mark.usefixtures("any_pytest")
 @pytest.mark.slow
 def test_the_tests_of_each_plugin_run_with_their_fixtures_in_virtual_time(run):
     source = """
@@ -168,7 +154,6 @@ def test_the_tests_of_each_plugin_run_with_their_fixtures_in_virtual_time(run):
     assert all("With seed" in text for name, text in result.texts.items() if "fails" in name)
 
 
-@pytest.mark.usefixtures("any_pytest")
 @pytest.mark.parametrize(
     "header",
     [
@@ -253,7 +238,6 @@ STATE = """
 """
 
 
-@pytest.mark.usefixtures("any_pytest")
 @pytest.mark.parametrize("decorator", ["@simulate(seeds=20)", "@pytest.mark.kactors_simulate"])
 @pytest.mark.slow
 def test_no_seed_sees_the_fixtures_of_another(run, decorator):
@@ -294,7 +278,6 @@ def test_no_seed_sees_the_variables_of_another_and_later_tests_see_those_of_one(
     assert are_as_named(run(source, "--kactors-simulate").outcomes)
 
 
-@pytest.mark.usefixtures("any_pytest")
 @pytest.mark.parametrize("decorator", ["@simulate(seeds=3)", "@pytest.mark.kactors_simulate"])
 @pytest.mark.slow
 def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pytester, decorator):
@@ -602,7 +585,6 @@ def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(ru
     assert "has not ended within 4 s" in result.texts["test_skips_a_loop_in_c"]
 
 
-@pytest.mark.usefixtures("any_pytest")
 @pytest.mark.slow
 def test_skips_expected_failures_and_errors_of_fixtures_count_as_in_pytest(run, pytester):
     pytester.makeconftest("""
@@ -998,7 +980,6 @@ def test_workers_and_coverage_see_what_a_real_run_shows_them(run, pytester):
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("any_pytest")
 def test_the_decorator_shares_the_loop_of_fixtures_or_says_that_seeds_share_them(run):
     source = """
         import asyncio, os, pytest, pytest_asyncio, subprocess, tempfile, unittest

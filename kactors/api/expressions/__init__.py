@@ -8,7 +8,7 @@ Source: github.com/google/cel-go; kubernetes staging/src/k8s.io/apiserver/pkg/ce
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
-from typing import Any, Final
+from typing import Any
 
 from kactors.api.expressions.checker import check
 from kactors.api.expressions.errors import CompilationError as CompilationError
@@ -21,24 +21,14 @@ from kactors.api.expressions.types import DYN, Declared, Type
 from kactors.api.expressions.values import type_of
 
 __all__ = [
-    "EXTRA",
     "CompilationError",
     "ExpressionError",
-    "available",
     "check_expression",
     "evaluate",
     "find_fault",
     "find_type_fault",
     "read_version",
 ]
-
-EXTRA: Final = "kactors[cel]"
-"""The extra that expressions have once needed."""
-
-
-def available() -> bool:
-    """Return whether expressions can be evaluated: always."""
-    return True
 
 
 def check_expression(

@@ -20,7 +20,6 @@ from kactors.api.field_errors import invalid
 from kactors.api.go_text import HEAD_TYPE, json_text
 from kactors.api.objects import Object
 from kactors.api.patch.json_patch import apply_json_patch as apply_json_patch
-from kactors.api.patch.json_patch import create_json_patch as create_json_patch
 from kactors.api.patch.merge_patch import apply_merge_patch as apply_merge_patch
 from kactors.api.patch.merge_patch import create_merge_patch as create_merge_patch
 from kactors.api.patch.strategic import apply_strategic_patch as apply_strategic_patch
@@ -35,7 +34,6 @@ __all__ = [
     "apply_merge_patch",
     "apply_patch",
     "apply_strategic_patch",
-    "create_json_patch",
     "create_merge_patch",
     "create_strategic_patch",
 ]

@@ -265,11 +265,3 @@ def _delete_member(holder: Any, name: str) -> None:
         del holder[name]
     else:
         raise _Fault(f"Unable to remove nonexistent key: {name}: {_MISSING}")
-
-
-def create_json_patch(old: Any, new: Any) -> list[dict[str, Any]]:
-    """Return the JSON patch that changes ``old`` to ``new``."""
-    import jsonpatch  # takes a tenth of the time in which all kinds are imported
-
-    operations: list[dict[str, Any]] = jsonpatch.make_patch(old, new).patch
-    return operations

@@ -57,8 +57,6 @@ _SIMULATOR_PACKAGES: Final = frozenset(
         "typing_extensions",
         "hypothesis",
         "sortedcontainers",
-        "jsonpatch",
-        "jsonpointer",
         "hpack",
         "wsproto",
         "h11",

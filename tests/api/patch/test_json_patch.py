@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from kactors.api.errors import MalformedPatch, PatchFailed, RequestEntityTooLarge
 from kactors.api.objects import Object, deep_copy
-from kactors.api.patch import apply_json_patch, create_json_patch
+from kactors.api.patch import apply_json_patch
 from tests.api.patch.values import OBJECTS, VALUES
 
 OLD = {"metadata": {"finalizers": ["a", "b"]}, "spec": {"x": 1}}
@@ -83,12 +83,6 @@ def test_any_operations_apply_or_fail(old: Object, patch: list[Object]) -> None:
     with contextlib.suppress(MalformedPatch, PatchFailed):
         apply_json_patch(old, patch)
     assert old == before
-
-
-@given(OBJECTS, OBJECTS)
-def test_round_trip(old: Object, new: Object) -> None:
-    """The patch that was made of two objects leads from one to the other."""
-    assert apply_json_patch(old, create_json_patch(old, new)) == new
 
 
 def test_null_is_a_patch_without_operations() -> None:

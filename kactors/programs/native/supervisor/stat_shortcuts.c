@@ -89,9 +89,11 @@ void shorten_stat(struct thread *t, bool is_python_source) {
       !(p->stat_page || is_python_source))
     return;
   /* mov eax, number; mov r11, call; mov rcx, entry; jmp rcx */
+  /* clang-format off */
   unsigned char way[] =
-      {0xb8, number & 255, number >> 8, [5] = 0x49, 0xbb, [15] = 0x48, 0xb9, [25] = 0xff, 0xe1},
-                found[MOVE];
+      {0xb8, number & 255, number >> 8, [5] = 0x49, 0xbb, [15] = 0x48, 0xb9, [25] = 0xff, 0xe1};
+  /* clang-format on */
+  unsigned char found[MOVE];
   if (!read_memory(p, call - MOVE, found, MOVE) || memcmp(found, way, MOVE))
     return;
   if (!p->stat_page && !(p->stat_page = map_table(t)))
