@@ -20,6 +20,7 @@ from kactors.console.safe_output import append_line, warns_unwritten
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.search.inputs import COMMAND, Digests
+from kactors.system.decoding import decode_text
 
 _Key = tuple[str, int]
 #: The prefix of each line.
@@ -135,13 +136,13 @@ class Journal[T]:
         if not self.path.exists():
             return ""
         try:
-            return self.path.read_bytes().decode("utf-8-sig")
+            data = self.path.read_bytes()
         except OSError as problem:
             raise JournalError(f"{self.path}: {problem.strerror}: {_REMEDY}") from problem
-        except UnicodeDecodeError as problem:
-            raise JournalError(
-                f"{self.path}: this is not a journal of runs: {_REMEDY}"
-            ) from problem
+        text = decode_text(data, lenient=True)
+        if not data.endswith(text.encode()):  # further runs are appended in UTF-8
+            raise JournalError(f"{self.path}: this is not a journal of runs: {_REMEDY}")
+        return text
 
     def _parse_records(self, text: str) -> Iterator[tuple[_Key, str, T]]:
         is_old = text.startswith(_OLD_HEADER)

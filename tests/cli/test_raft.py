@@ -115,7 +115,7 @@ def test_a_plain_class_is_not_warned_of_torn_writes_that_it_cannot_have(
     result = run("hunt", "--implementation", "plain_raft:Raft", "--runs", "30", "--json", "-")
 
     body = json.loads(result.stdout)
-    assert "torn write" in body["never_felt"]
+    assert "torn-write" in body["never_felt"]
     assert "torn-write" not in " ".join(body["warnings"])
 
 
@@ -154,7 +154,7 @@ class Mine(MinimalRaft):
     assert command is not None
     again = run(*command[1].split())
     assert "mine violates this rule: a member votes for one candidate" in again.stdout
-    (page,), (text,) = tmp_path.glob("*.html"), tmp_path.glob("*.txt")
+    (page,), (text,) = tmp_path.glob("replays/*.html"), tmp_path.glob("replays/*.txt")
     assert page.stem == text.stem
     assert command[0] in text.read_text()
 

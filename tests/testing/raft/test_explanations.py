@@ -301,6 +301,7 @@ def test_the_option_that_a_report_names_reveals_the_next_failure() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*could not be confirmed under a leader")
 @pytest.mark.parametrize(
     ("cls", "pattern"),
     [

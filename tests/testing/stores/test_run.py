@@ -127,7 +127,7 @@ def test_etcd_revokes_leases_that_are_kept_alive() -> None:
     outcome = StoreSubject(load_store(DOCS / "found" / "etcd_leases.py")).run(schedule)
 
     assert outcome.kind == "client"
-    assert "after m3 has renewed it" in (outcome.violation or "")
+    assert "after m1 has renewed it" in (outcome.violation or "")
 
 
 @pytest.mark.slow

@@ -125,14 +125,15 @@ def test_a_history_with_an_accepted_violation_gets_a_warning(code):
 
 @pytest.mark.slow
 def test_accepted_reads_do_not_hide_a_wrong_cas():
-    values = {}
+    values, reads = {}, []
 
     class Forgetful:
         def __init__(self, member):
             pass
 
         def read(self, key):
-            return "garbage" if len(values) < 2 else values.get(key)
+            reads.append(key)
+            return "garbage" if len(reads) < 6 else values.get(key)
 
         def write(self, key, value):
             values[key] = value

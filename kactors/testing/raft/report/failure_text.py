@@ -11,6 +11,7 @@ import cattrs
 
 from kactors.errors import KactorsError
 from kactors.search.replay_file import BrokenReplayFile, SavedFailure
+from kactors.system.decoding import decode_text
 from kactors.testing.raft.saved_schedule import saved_kind
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Calm, Moment, RaftFault, Target
@@ -34,7 +35,7 @@ def read_failure_text(path: Path) -> SavedFailure:
         BrokenReplayFile: the text lacks the schedule or the command, or they are malformed.
     """
     try:
-        parts = _PARTS.search(path.read_text(encoding="utf-8"))
+        parts = _PARTS.search("\n".join(decode_text(path.read_bytes()).splitlines()))
         if parts is None:
             raise BrokenReplayFile("it lacks the schedule or the command")
         schedule = _value_of(ast.parse(parts["schedule"], mode="eval").body)

@@ -95,14 +95,8 @@ def store(version: str) -> Store:
         members={name: command(name, version, "2m") for name in MEMBERS},
         client=Client,
         promise="durable",  # a deposed leader may still answer reads
-        faults=(
-            "kill",
-            "pause",
-            "stop",
-            "network",
-            "slow",
-            "clock",
-        ),  # it syncs only every two minutes
+        # It syncs only every two minutes.
+        faults=("kill", "pause", "stop", "network", "slow", "clock"),
         start=8.0,
     )
 
