@@ -74,26 +74,6 @@ MEANINGS: Final[Mapping[str, str]] = {
     "member-fault": "Processes stop; with the budget `beyond`, most masters may lose power.",
 }
 
-#: Deprecated names, which users' files and commands may still contain, with their current names.
-EARLIER_NAMES: Final[Mapping[str, str]] = {
-    "power-loss": "bounce",
-    "cut-link": "cut",
-    "slow-link": "delay",
-    "lossy": "loss",
-    "echo": "duplicate",
-    "swizzle": "swizzle-clog",
-    "rush": "clock-jump",
-    "drift": "clock-drift",
-    "stall-disk": "stalled-disk",
-    "full-disk": "disk-full",
-    "full-volume": "volume-full",
-    "read-error": "disk-read-error",
-    "write-error": "disk-write-error",
-    "sync-error": "disk-sync-error",
-    "corruption": "bit-rot",
-    "wipe": "lose-disk",
-}
-
 #: The fault that is chosen silently if a subject lacks the one that was named. Both are a power
 #: loss, and a subject that has only one of them restarts every host in the end, so they are equal.
 _SUBSTITUTES: Final = {"crash": "bounce", "bounce": "crash"}
@@ -121,16 +101,11 @@ def _with_hyphens(name: str) -> str:
     return re.sub(r"(?<=[a-z])(?=[A-Z])", "-", name).lower()
 
 
-def present_name(name: str) -> str:
-    """Return the current name for a deprecated one; any other name is returned as it is."""
-    return EARLIER_NAMES.get(name, name)
-
-
 def choose_faults(names: Iterable[str], offered: Collection[str], subject: str) -> tuple[str, ...]:
     """Return the names under which a subject offers the selected faults, each once.
 
     Args:
-        names: the user's selection, which may contain deprecated names and names of classes.
+        names: the user's selection, which may contain names of classes.
         offered: the faults that the subject has.
         subject: the words for the subject in messages, such as "a store".
 
@@ -141,7 +116,7 @@ def choose_faults(names: Iterable[str], offered: Collection[str], subject: str) 
     for given in names:
         name = given
         if name not in offered:
-            name = present_name(_with_hyphens(name))
+            name = _with_hyphens(name)
         if name not in offered:
             name = _SUBSTITUTES.get(name, name)
         if name not in offered:

@@ -49,7 +49,6 @@ def run(*arguments: str) -> Result:
 @pytest.mark.slow
 @pytest.mark.parametrize("aimed", [False, True])
 def test_an_odd_number_is_an_aimed_storm_only_if_the_command_says_so(aimed: bool) -> None:
-    """So the commands that earlier releases have printed keep their schedules."""
     command = RaftSource("", Scope(aimed=aimed)).command_of(0, 1)
 
     result = run(*command.split()[2:])

@@ -39,6 +39,7 @@ def test_a_crash_is_a_power_loss_also_where_hosts_always_come_back():
 @pytest.mark.parametrize(
     ("name", "message"),
     [
+        ("wipe", "a store has no fault 'wipe'"),
         ("kill", "did you mean 'reboot' or 'bounce'"),
         ("partitions", "did you mean 'partition'"),
         ("late-cache", "a store has no fault 'late-cache'; it has reboot, bounce"),

@@ -333,13 +333,13 @@ def replay(
         text = RaftSource(implementation, scope, pages).explain(schedule, outcome).text
     echo(text)
     findings = [] if outcome.violation is None else [outcome.violation.finding]
-    findings += filter(acceptance.accepts, outcome.accepted_findings)
+    findings += outcome.accepted_findings
     is_whole = outcome.violation is None
     judgement = judge(
         outcome.coverage, findings=findings, acceptance=acceptance, reports_unused=is_whole
     )
     for warning in judgement.warnings:
         echo(f"warning: {warning.with_id}", err=True)
-    for finding in dict.fromkeys(outcome.accepted_findings):
+    for finding in outcome.accepted_findings:
         echo(f"accepted: {finding.with_id}", err=True)
     context.exit(judgement.exit_status)

@@ -12,6 +12,7 @@ from kactors.faults import At, Bounce, FaultPlan, For, StalledDisk
 from kactors.testing.stores import Store, StoreError
 from kactors.testing.stores.ready_made import READY_MADE, EtcdGatewayClient
 from kactors.testing.stores.run import Schedule, StoreSubject
+from kactors.testing.stores.schedule import possible_faults
 
 
 class NoWrite:
@@ -126,3 +127,11 @@ def test_schedules_have_only_the_faults_that_a_store_names() -> None:
     kinds = {type(fault) for number in range(30) for fault in subject.draw(1, number).plan}
 
     assert kinds == {Bounce, StalledDisk}  # a disk stalls just before some power failures
+
+
+def test_a_cut_is_one_link_and_the_network_is_a_family() -> None:
+    store = Store(members=dict.fromkeys("abc", "x"), client=EtcdGatewayClient)
+
+    assert possible_faults(store, "cut") == ["cut"]
+    assert {"cut", "partition", "isolate"} < set(possible_faults(store, "network"))
+    assert "network" in store.faults

@@ -143,7 +143,8 @@ def test_accepted_reads_do_not_hide_a_wrong_cas():
 
     subject = StoreSubject(Store(members={"m1": "sleep 1000"}, client=Forgetful))
 
-    outcome = subject.run(subject.accepting(schedule(), ["not-linearizable:a-read-*"]))
+    longer = attrs.evolve(schedule(), seconds=8.0)
+    outcome = subject.run(subject.accepting(longer, ["not-linearizable:a-read-*"]))
 
     assert outcome.new_findings[0].id == "not-linearizable:a-cas-that-wrongly-failed"
     assert "history-partly-checked" in [warning.code for warning in outcome.coverage.warnings]

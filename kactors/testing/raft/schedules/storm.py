@@ -38,8 +38,7 @@ _NEEDS: Final[dict[Kind, Capability | Trait]] = {
     Kind.BATCH: Trait.HINTS,
     Kind.HINT: Trait.HINTS,
 }
-#: The kinds that storms draw. The others are left to `schedules.aimed_storm`, so that a
-#: seed gives the same storm in every release.
+#: The kinds that storms draw. The others are left to `schedules.aimed_storm`.
 _STORM_KINDS: Final = tuple(Kind)[: tuple(Kind).index(Kind.HEAL) + 1]
 _LENGTHS: Final = (0, 5, 5, 20, 20, 20, 60, 60)
 _TARGETS: Final = (
