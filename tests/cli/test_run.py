@@ -311,7 +311,7 @@ def test_an_interrupted_verification_says_what_it_knows(
 
     monkeypatch.setattr("kactors.scenario.campaigns.verify.fingerprints", runs)
     done = call("verify", folder / "tiny.py", "--json", "-")
-    assert done.exit_code == 1
+    assert done.exit_code == (1 if finished else 3)
     found = json.loads(done.stdout)
     assert found["same"] is (False if finished else None)
     assert ("events 0 to 9" in str(found["first_difference"])) == bool(finished)

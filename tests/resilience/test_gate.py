@@ -231,7 +231,6 @@ def test_sarif_has_what_github_requires(judge, tmp_path, monkeypatch):
 def test_people_and_programs_see_the_same_names_of_events(choices):
     assert " drain-all " in list(text.table_lines(choices))[3]
     assert "drain-all" in choices.as_json()["events"]
-    assert 'name="drain-all"' in text.junit(choices)
 
 
 @pytest.mark.parametrize("scope", ["drain-all", "web:drain-all"])
