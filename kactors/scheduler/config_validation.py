@@ -101,7 +101,8 @@ def _configuration_faults(config: Object) -> Iterator[FieldError]:
     if (burst := field(config, "clientConnection", "burst") or 0) < 0:
         yield invalid("clientConnection.burst", burst, "must be non-negative")
     yield from _election_faults(config.get("leaderElection") or {})
-    profiles, extenders = config.get("profiles") or (), config.get("extenders") or ()
+    profiles: Sequence[Object] = config.get("profiles") or ()
+    extenders: Sequence[Object] = config.get("extenders") or ()
     ignores_resources = any(
         resource.get("ignoredByScheduler")
         for extender in extenders

@@ -223,7 +223,7 @@ async def _ask(ip: str, port: int, page: str) -> CallOutcome:
             async for data in stream:
                 if not page:
                     return CallOutcome.SERVED
-                response.feed(data)
+                response.feed(bytes(data))
                 if response.begun:
                     is_success = 200 <= response.status < 400
                     return CallOutcome.SERVED if is_success else CallOutcome.FAILED
