@@ -570,16 +570,16 @@ def test_the_workloads_take_turns_and_follow_the_settings():
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("workload", "options", "verdict"),
+    ("workload", "options", "answer"),
     [("transactions", [], "serializable"), ("queue", ["--model", "queue"], "linearizable")],
 )
-def test_the_history_of_a_workload_can_be_checked(workload, options, verdict, tmp_path):
+def test_the_history_of_a_workload_can_be_checked(workload, options, answer, tmp_path):
     file = tmp_path / "history.jsonl"
     file.write_text(history_text(run(store_of(), workload=workload, seconds=1.0)))
 
     result = CliRunner().invoke(main, ["check", str(file), *options, "--json", "-"])
 
-    assert (result.exit_code, json.loads(result.stdout)["verdict"]) == (0, verdict)
+    assert (result.exit_code, json.loads(result.stdout)["answer"]) == (0, answer)
 
 
 @pytest.mark.slow
