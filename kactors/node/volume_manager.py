@@ -10,7 +10,6 @@ pkg/kubelet/token/token_manager.go.
 
 from collections.abc import Callable, Mapping
 from math import inf
-from types import MappingProxyType
 from typing import TYPE_CHECKING, Final
 
 from kactors.api.errors import ApiError, NotFound
@@ -82,7 +81,7 @@ class VolumeManager:
         clock: Clock,
         keep_seconds: float,
         claimed: ClaimedVolumes | None = None,
-        allocatable: Mapping[str, str] = MappingProxyType({}),
+        allocatable: Mapping[str, str] = frozendict(),
         chance: Callable[[], Random] | None = None,
     ) -> None:
         self._chance = chance

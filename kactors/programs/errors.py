@@ -9,8 +9,8 @@ from kactors.programs.current import current
 from kactors.runtime.frames import calling
 
 AS_EXECUTABLE: Final = (
-    "as an executable, as in `env python3 service.py`. With `env` before its command, a program "
-    "gets a real process and its own interpreter"
+    "as an executable, with `env` before its command, as in "
+    '`run_program(host, "env python3 service.py")`'
 )
 """The end of a warning's advice to run a Python program in a real process."""
 _PROBING: Final = ("ctypes.util", "platform", "uuid", "kactors.programs.patches.sqlite")

@@ -135,7 +135,11 @@ def apply_variables(
                 loaded = getattr(sys.modules.get(module.name), "__file__", None)
                 places = tuple(f"{folder}/{module.name}" for folder in folders)
                 if loaded and not loaded.startswith(places) and not _is_copy(module, Path(loaded)):
-                    yield name, f"but shares the {module.name} that was imported before"
+                    reason = (
+                        f"which has no effect on the module {module.name}, because the test's "
+                        "process has already imported another copy"
+                    )
+                    yield name, reason
         elif value and re.fullmatch("PYTHON[A-Z0-9]+", name) and name not in _HARMLESS_VARIABLES:
             yield name, "which only a new interpreter reads"
 

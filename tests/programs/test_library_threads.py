@@ -165,7 +165,7 @@ def test_a_shared_module_that_is_installed_below_the_pythonpath_is_a_warning(
 ):
     (tmp_path / "attrs.py").write_text("")
     monkeypatch.setattr("attrs.__file__", str(tmp_path / ".venv/attrs/__init__.py"))
-    assert "shares the attrs that was imported" in run("", PYTHONPATH=str(tmp_path))[1]
+    assert "no effect on the module attrs, because" in run("", PYTHONPATH=str(tmp_path))[1]
 
 
 def test_a_command_imports_from_its_pythonpath_or_says_why_not(run, tmp_path):
@@ -176,7 +176,7 @@ def test_a_command_imports_from_its_pythonpath_or_says_why_not(run, tmp_path):
     source = "import sys; print(len(sys.path))"
     assert run(source, PYTHONPATH="") == run(source)
     (folder / "attrs.py").write_text("")
-    assert "shares the attrs that was imported" in run("", PYTHONPATH=str(folder))[1]
+    assert "no effect on the module attrs, because" in run("", PYTHONPATH=str(folder))[1]
     assert "PYTHONOPTIMIZE, which only a new interpreter" in run("", PYTHONOPTIMIZE="1")[1]
 
 

@@ -9,7 +9,6 @@ pkg/volume/downwardapi; kubernetes pkg/fieldpath/fieldpath.go;
 import json
 from base64 import b64decode
 from collections.abc import Callable, Iterator, Mapping
-from types import MappingProxyType
 from typing import Final
 
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of, uid_of
@@ -145,7 +144,7 @@ def volume_files(
     volume: Object,
     find: Find,
     token: FindToken,
-    allocatable: Mapping[str, str] = MappingProxyType({}),
+    allocatable: Mapping[str, str] = frozendict(),
 ) -> Files:
     """Return the files of one volume: of ConfigMaps, Secrets, tokens and the pod itself.
 

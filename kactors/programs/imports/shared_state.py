@@ -245,9 +245,9 @@ def review(own: Collection[str], *, is_alone: bool, undo: bool) -> list[Notice]:
         places = [change.place for change in package.changes if _lasts(change, own, is_alone)]
         if places:
             text = (
-                f"{package.name} cannot be imported afresh, so other programs, lives and worlds "
-                f"meet a program's change of {min(places)}, and runs may not repeat: run the "
-                f"program {AS_EXECUTABLE}, so its changes do not reach restarts or later runs."
+                f"{package.name} cannot be imported afresh, so other programs and later runs "
+                f"see a program's change of {min(places)}, and runs may not repeat: run the "
+                f"program {AS_EXECUTABLE}."
             )
             warnings.append(Notice("may-not-repeat", text, package=package.name))
         if undo:
