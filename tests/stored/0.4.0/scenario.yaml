@@ -1,0 +1,35 @@
+# web is ready: 0 of 1 pods of web are ready; pod web-64b75cd6fb-nshqt is running and not ready on node n1: host n1 was down, after the fault Bounce('n1') began
+# Trigger:   5.0 s  the fault Bounce('n1') began (one-pod.yaml:8)
+#            5.0 s  host n1 was down
+#           59.8 s  node n1 became not ready: Kubelet stopped posting node status
+# Blocker: pod web-64b75cd6fb-nshqt is not evicted from the lost node n1
+#            because host n1 was down
+# Original: one-pod.yaml
+apiVersion: kactors.dev/v1
+kind: Scenario
+name: one-pod
+replay: {seed: 0, build: 0.4.0+e86b00073691}
+topology: {masters: 1, nodes: 1}
+workload:
+  - apiVersion: apps/v1
+    kind: Deployment
+    metadata: {name: web, namespace: default}
+    spec:
+      replicas: 1
+      selector: {matchLabels: {app: web}}
+      template:
+        metadata: {labels: {app: web}}
+        spec:
+          containers:
+            - name: web
+              image: web:1
+              ports:
+                - containerPort: 8080
+faults:
+  - bounce: n1
+    at: 5s
+    for: 70s
+goals:
+  - always: {ready: web}
+    name: web is ready
+chaos: 80s

@@ -1,0 +1,1 @@
+"""Files that the releases have written still open, whole. See README.md."""
