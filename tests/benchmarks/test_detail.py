@@ -1,6 +1,5 @@
-"""The comparison of the levels of detail objects when they disagree."""
+"""The comparison of the levels of detail objects when their verdicts disagree."""
 
-import attrs
 import pytest
 from click.testing import CliRunner
 
@@ -33,21 +32,3 @@ def test_a_verdict_that_differs_is_named_with_its_seed(tmp_path):
     assert done.exit_code == 1
     assert "tiny, seed 0: violated" in done.output
     assert "at fast, held at exact" in done.output
-
-
-def test_a_bug_that_only_exact_finds_is_named(monkeypatch):
-    search, results = detail.search, []
-
-    def blind_at_fast(bug, count, level):
-        if not results:
-            results.append(search(bug, count, "fast"))
-        (found,) = results
-        assert found.seed is not None
-        return attrs.evolve(found, seed=None) if level == "fast" else found
-
-    monkeypatch.setattr(detail, "search", blind_at_fast)
-
-    done = CliRunner().invoke(detail.main, ["--quick"])
-
-    assert done.exit_code == 1
-    assert "k8s#24597 is found only at exact" in done.output

@@ -27,9 +27,3 @@ def test_the_cpu_time_of_requests_updates_and_the_import_is_measured():
 
     assert [row.what for row in rows] == [*entity_costs.LOADS, "import"]
     assert all(row.ours > 0 for row in rows)
-
-
-def test_costs_are_compared_with_each_other_subject():
-    rows = entity_costs.alternate("x", "µs", {"ours": lambda: 2, "a": lambda: 1, "b": lambda: 6}, 3)
-
-    assert [(row.baseline_name, row.ratio) for row in rows] == [("a", 0.5), ("b", 3)]

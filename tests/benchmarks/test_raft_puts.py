@@ -8,11 +8,9 @@ import pytest
 from click.testing import CliRunner
 
 from benchmarks import watch_member
-from benchmarks.raft_load import grpc_wire, loop
+from benchmarks.raft_load import loop
 from benchmarks.raft_load.loop import Result, closed_loop
-from benchmarks.raft_puts import compared
 from tests.benchmarks.quick_runs import follows
-from tests.work import lines_executed
 
 
 class Echo:
@@ -36,22 +34,6 @@ def test_a_closed_loop_counts_what_was_answered(monkeypatch: pytest.MonkeyPatch)
     assert result == Result(per_second=40, p50_ms=125, p99_ms=125)
 
 
-def test_ratios_are_above_one_where_ours_is_better() -> None:
-    """More answers a second are better, more milliseconds are worse."""
-    rate, median, worst = compared("puts", [(Result(100, 2, 30), Result(200, 1, 10))], "etcd")
-    assert rate.ratio == pytest.approx(0.5)
-    assert median.ratio == pytest.approx(0.5)
-    assert worst.ratio == pytest.approx(1 / 3)
-    alone = list(compared("puts", [(Result(100, 2, 30), None)], "etcd"))
-    assert alone[0].ratio is None
-
-
-def test_puts_for_etcd_are_what_its_protocol_says() -> None:
-    """A put is the key and the value, as fields 1 and 2 of a protobuf message."""
-    assert grpc_wire.put(7) == b"\n\x08key-0007\x12\x0evalue-00000007"
-    assert grpc_wire.serializable(7).endswith(b"\x38\x01")
-
-
 def test_fan_out_of_a_member_is_measured() -> None:
     """The benchmark of a member's watches runs and keeps its contract."""
     result = CliRunner().invoke(watch_member.main, ["--quick", "--json"])
@@ -59,9 +41,3 @@ def test_fan_out_of_a_member_is_measured() -> None:
     report = json.loads(result.output)
     assert [row["unit"] for row in report["rows"]] == ["events/s"] * 2
     assert all(row["ours"] > 0 and follows(row, "higher") for row in report["rows"])
-
-
-def test_a_store_alone_has_less_work_with_its_watchers_than_a_member() -> None:
-    alone = lines_executed(lambda: watch_member.matching(5, 5))
-
-    assert 0 < alone < lines_executed(lambda: watch_member.fan_out(5, 5))

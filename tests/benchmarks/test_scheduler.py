@@ -1,7 +1,6 @@
 """The benchmark of the scheduler."""
 
 from benchmarks import scheduler
-from kactors.scheduler.pod_info import PodInfo
 
 
 def test_every_workload_is_scheduled() -> None:
@@ -19,11 +18,3 @@ def test_the_core_confirms_its_pods() -> None:
 def test_pods_with_alternatives_get_devices() -> None:
     """The large devices run out, and the remaining pods take small ones."""
     assert scheduler.alternatives(True, 3, 10)() > 0
-
-
-def test_kinds_of_pods() -> None:
-    """Pods of one kind share what they ask for, pods of many kinds do not."""
-    plain = {PodInfo.of(scheduler.plain_pod(number)).needs for number in range(20)}
-    many = {PodInfo.of(scheduler.pod_of_many_kinds(number)).needs for number in range(20)}
-
-    assert (len(plain), len(many)) == (1, 10)

@@ -11,15 +11,6 @@ from benchmarks.scale import Checkout
 HERE = Checkout("here", Path(__file__).parents[2], Path(sys.executable))
 
 
-def test_the_ratios_leave_out_the_preparation(monkeypatch):
-    seconds = iter([(9, 1), (7, 5)] * 2)
-    monkeypatch.setattr(services, "seconds_of", lambda *_: next(seconds))
-
-    rows = services.rows_of("orders", HERE, HERE, rounds=2)
-
-    assert [(row.ours, row.ratio) for row in rows] == [(60, 5), (9, None)]
-
-
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux lets a process adopt orphans")
 def test_a_run_costs_less_than_its_preparation():

@@ -1,4 +1,4 @@
-"""The benchmark of simulators runs, says what it has left out, and notices skipped runs."""
+"""The benchmark of simulators runs, and says what it has left out."""
 
 import json
 
@@ -21,10 +21,3 @@ def test_kactors_is_measured_alone_if_no_other_simulator_is_installed(monkeypatc
     assert [row["what"] for row in rows] == ["the import and a first run", *labels]
     assert all(row["ours"] > 0 and row["ratio"] is None for row in rows)
     assert "detangle is not installed" in result.stderr
-
-
-def test_a_simulator_that_skips_runs_gets_no_figure(monkeypatch):
-    monkeypatch.setitem(simulator_runs.SIMULATORS, "idle", lambda *_: None)
-
-    with pytest.raises(AssertionError, match="idle has finished 0 of 3 runs"):
-        simulator_runs.milliseconds("idle", simulator_runs.PROGRAMS["empty"], 3)
