@@ -196,7 +196,7 @@ def test_columns_with_the_same_starving_classes_share_a_remark():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, 1])
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.nightly)])
 def test_a_class_that_starves_only_in_some_rounds_is_named_so(seed):
     # The large job needs node-0, and the small one goes to either node.
     Path("n.csv").write_text("node,cpu,gpu\nnode-0,8,8\nnode-1,8,1\n")

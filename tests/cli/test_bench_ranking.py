@@ -82,7 +82,9 @@ def test_policies_that_tie_are_not_replayed_again(replays):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("trace", [CLEAR, CLOSE], ids=["clear", "close"])
+@pytest.mark.parametrize(
+    "trace", [pytest.param(CLEAR, marks=pytest.mark.nightly), CLOSE], ids=["clear", "close"]
+)
 def test_a_third_policy_changes_no_verdict(trace):
     Path("t.csv").write_text(trace)
 

@@ -98,7 +98,9 @@ def test_an_exception_in_a_plugin_keeps_the_results_so_far(statement):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("statement", ["1 // 0", "raise SystemExit(0)"])
+@pytest.mark.parametrize(
+    "statement", [pytest.param("1 // 0", marks=pytest.mark.nightly), "raise SystemExit(0)"]
+)
 def test_an_exception_in_a_plugin_of_a_simulated_cluster_has_its_line(statement):
     result = run(*WORKLOAD, "--meter=end-to-end", "--plugin", plugin(statement))
 

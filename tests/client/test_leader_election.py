@@ -127,7 +127,7 @@ def test_one_candidate_leads_and_the_others_wait() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", range(usually(2, nightly=5)))
 def test_a_crashed_leader_is_followed_when_its_lease_is_over(seed: int) -> None:
     """Fifteen seconds after a candidate has seen its last renewal.
 

@@ -39,7 +39,7 @@ def test_storms_turn_knobs_of_every_component_but_endpoints_and_timing() -> None
 
 
 @pytest.mark.slow
-@settings(max_examples=usually(25, nightly=60), deadline=None)
+@settings(max_examples=usually(5, nightly=60), deadline=None)
 @given(st.fixed_dictionaries({}, optional={
     name: st.sampled_from((knob.default, *knob.extremes)) for name, knob in KNOBS.items()
 }))  # fmt: skip

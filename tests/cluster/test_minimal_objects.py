@@ -223,6 +223,7 @@ def test_the_example_of_every_kind_crashes_nothing() -> None:
     assert _check([_changes(kind)[0] for kind in KINDS], seed=1) == len(KINDS)
 
 
+@pytest.mark.nightly
 @pytest.mark.slow
 def test_objects_without_a_whole_part_crash_nothing() -> None:
     """Such as a ResourceClaim with an empty spec."""
@@ -235,6 +236,7 @@ def test_objects_without_a_whole_part_crash_nothing() -> None:
     assert _check(changes, seed=1) > 30
 
 
+@pytest.mark.nightly
 @pytest.mark.slow
 @for_seeds(range(2))
 def test_drawn_variants_crash_nothing(seed: int) -> None:

@@ -53,6 +53,7 @@ def patient(image: str) -> dict[str, Any]:
     return {"template": pods}
 
 
+@pytest.mark.nightly
 def test_all_pods_are_reached_by_name_from_every_node() -> None:
     """From nothing to a Deployment behind a Service, whose name all nodes and pods resolve."""
     with SimulatedCluster(Topology.of(masters=1, nodes=5), seed=1) as cluster:

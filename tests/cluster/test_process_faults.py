@@ -24,11 +24,17 @@ from kactors.faults import (
 )
 from kactors.runtime import sleep
 from kactors.scenario import NoTwoLead, View, deployment
+from tests.seeds import usually
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture(params=["exact", "fast"])
+LEVELS = ["exact", "fast"]
+#: For tests in which etcd plays no part.
+at_one_level = pytest.mark.parametrize("cluster", usually(["fast"], nightly=LEVELS), indirect=True)
+
+
+@pytest.fixture(params=LEVELS)
 def cluster(request: pytest.FixtureRequest) -> Iterator[SimulatedCluster]:
     topology = Topology.of(masters=1, nodes=1, dns_replicas=0, detail=request.param)
     with SimulatedCluster(topology, seed=1) as cluster:
@@ -45,6 +51,7 @@ def nodes_of_pods(cluster: SimulatedCluster) -> list[str | None]:
     return [pod["spec"].get("nodeName") for pod in cluster.observer.objects("pods", "default")]
 
 
+@at_one_level
 def test_a_killed_scheduler_waits_for_its_own_lease(cluster: SimulatedCluster) -> None:
     strike(cluster, KillActor("m1/kube-scheduler", start=At(0)), 0.1)
     cluster.apply(deployment("web", replicas=1))
@@ -62,6 +69,7 @@ def test_the_only_leaders_go_on_after_a_pause(cluster: SimulatedCluster) -> None
 
 
 @pytest.mark.parametrize(("kind", "is_released"), [(Reboot, True), (Kill, False)])
+@at_one_level
 def test_only_a_reboot_releases_a_lease_and_only_that_of_the_scheduler(
     cluster: SimulatedCluster, kind: type[Reboot | Kill], *, is_released: bool
 ) -> None:
@@ -92,6 +100,7 @@ def test_etcd_exits_alone_when_its_disk_fails(
     assert cluster.apply(deployment("web", replicas=1))
 
 
+@at_one_level
 def test_a_full_disk_evicts_pods_and_taints_its_node(cluster: SimulatedCluster) -> None:
     def taints() -> list[str]:
         (node,) = cluster.observer.objects("nodes")

@@ -26,7 +26,7 @@ def test_a_node_that_starts_takes_no_pods() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(usually(2, nightly=4)))
+@pytest.mark.parametrize("seed", range(usually(1, nightly=4)))
 def test_dns_servers_of_a_new_cluster_are_on_different_nodes(seed: int) -> None:
     with SimulatedCluster(Topology.of(masters=1, nodes=3), seed=seed) as cluster:
         cluster.wait_until_ready()

@@ -54,7 +54,7 @@ def seconds_until_routed(cluster):
     return sorted(times.values())
 
 
-@pytest.mark.parametrize("detail", ["exact", "fast"])
+@pytest.mark.parametrize("detail", [pytest.param("exact", marks=pytest.mark.nightly), "fast"])
 def test_proxies_stay_blind_long_after_a_minute_of_refused_connections(detail):
     with started(stopped("etcd", 60), stopped("kube-apiserver", 60), detail=detail) as cluster:
         cluster.world.run_for(66)

@@ -31,6 +31,7 @@ from kactors.testing.etcd.subject import nth_schedule
 from kactors.transport.latency import Constant
 from kactors.transport.link import LinkRule
 from kactors.wire import encode
+from tests.seeds import usually
 
 
 class ObservedStore(SharedStore):
@@ -83,7 +84,7 @@ def outcome_of(number):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", range(20))
+@pytest.mark.parametrize("number", range(usually(5, nightly=20)))
 def test_the_shared_store_keeps_the_promises_of_etcd_in_a_storm(number):
     outcome = outcome_of(number)
     assert outcome.violation is None

@@ -54,6 +54,7 @@ def test_a_job_completes_exactly_once_each(cluster: SimulatedCluster) -> None:
     assert Counter(pod["status"]["phase"] for pod in pods) == {"Succeeded": 20}
 
 
+@pytest.mark.nightly
 @pytest.mark.own_copy
 def test_pods_of_a_lost_node_run_elsewhere(cluster: SimulatedCluster) -> None:
     """Not before fifty seconds of silence and five minutes of toleration, and soon after them."""

@@ -16,6 +16,6 @@ pytestmark = [
 @pytest.mark.parametrize("name", generator_names())
 def test_generated_programs_behave_as_they_really_do(name):
     first = usually(0, nightly=secrets.randbelow(10**9))
-    end = first + usually(15, nightly=500)
+    end = first + usually(5, nightly=500)
     comparison = Comparison(load(name), range(first, end))
     assert comparison.passed, f"python -m tests.differential {name} {first} {end}\n{comparison}"

@@ -119,7 +119,7 @@ def test_a_watch_gets_a_revision_beyond_one_envelope(fragment: bool) -> None:
         assert_all_live(cluster)
 
 
-@pytest.mark.parametrize("limit", [0, 11, 3])
+@pytest.mark.parametrize("limit", [0, pytest.param(11, marks=pytest.mark.nightly), 3])
 def test_a_range_beyond_all_bounds_is_read_in_pages(
     limit: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -115,7 +115,14 @@ def test_histories_are_linearizable(storm: str, count: int) -> None:
     assert sum(operation.return_ns is not None for operation in operations) > 150
 
 
-@pytest.mark.parametrize("storm", ["leaders crash", "messages go astray", "disks are slow"])
+@pytest.mark.parametrize(
+    "storm",
+    [
+        "leaders crash",
+        pytest.param("messages go astray", marks=pytest.mark.nightly),
+        pytest.param("disks are slow", marks=pytest.mark.nightly),
+    ],
+)
 def test_members_whose_disks_take_no_time_are_one_store(
     storm: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

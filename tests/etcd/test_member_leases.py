@@ -11,6 +11,7 @@ from kactors.etcd.lease.keeper import ExpiryConfig
 from kactors.faults import At, Bounce, ClockDrift, ClockJump, For, Isolate, Pause
 from kactors.runtime import current_time, sleep
 from tests.etcd.cluster import Cluster
+from tests.seeds import usually
 
 
 async def outlive(client: EtcdClient, ttl: int) -> float:
@@ -45,7 +46,7 @@ STORMS: dict[str, tuple[Any, ...]] = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("storm", STORMS)
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", usually([1], nightly=[1, 2, 3]))
 def test_no_lease_ends_early(storm: str, seed: int) -> None:
     """The key is there for as long as was promised, through all faults of the leader."""
     with Cluster(3, seed=seed) as cluster:

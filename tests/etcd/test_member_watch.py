@@ -16,6 +16,7 @@ from kactors.faults import At, Bounce, Cut, For, Isolate, LoseDisk, Loss, Pause
 from kactors.runtime import Event as Flag
 from kactors.runtime import current_time, fail_after, open_nursery, sleep
 from tests.etcd.cluster import CLIENT, Cluster
+from tests.seeds import usually
 
 EVERYTHING = b"\0"
 
@@ -78,7 +79,7 @@ WATCHES = (
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", usually([1], nightly=[1, 2, 3]))
 def test_watches_keep_their_guarantees(seed: int) -> None:
     """Through crashes, pauses, loss and partitions, watches are whole, ordered and never repeat."""
     received: list[list[WatchResponse]] = [[] for _ in WATCHES]

@@ -109,7 +109,9 @@ def test_the_image_has_only_the_libraries_of_a_node_and_the_command_of_the_scena
     assert f"entrypoint=[sys.executable, {arguments}" in Path("scenario.py").read_text()
 
 
-@pytest.mark.parametrize("stop_signal", [signal.SIGTERM, signal.SIGINT])
+@pytest.mark.parametrize(
+    "stop_signal", [signal.SIGTERM, pytest.param(signal.SIGINT, marks=pytest.mark.nightly)]
+)
 def test_the_application_answers_as_the_page_shows(stack, stop_signal):
     node, web = free_endpoints(2, stack)
     commands = START.replace("8080", web.split(":")[1]).replace("127.0.0.1:7004", node)

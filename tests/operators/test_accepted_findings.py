@@ -67,6 +67,7 @@ def test_damage_behind_an_accepted_panic_fails_and_replays_even_after_the_last_p
     assert failure["ids"] == perturbed("remembers")["failures"][0]["ids"]
 
 
+@pytest.mark.nightly
 def test_each_accepted_finding_of_a_run_uncovers_the_next():
     bugs = "panic=nil@load panic=index@sum remembers"
     (second,) = new_failures(perturbed(bugs, PANIC))
@@ -90,6 +91,7 @@ def test_an_unchanged_operator_passes_its_baseline_with_a_warning_about_what_a_p
     assert "both when you write the baseline and when you use it" in result["warnings"][0]
 
 
+@pytest.mark.nightly
 def test_new_damage_behind_a_panic_of_the_baseline_fails_if_the_panic_is_also_accepted():
     Path("known.json").write_text(json.dumps(perturbed("panic=nil@load", PANIC)))
 
@@ -104,7 +106,9 @@ def test_new_damage_behind_a_panic_of_the_baseline_fails_if_the_panic_is_also_ac
     ("bugs", "accepted", "warnings"),
     [
         ("remembers expects", "controller-failure:spec:crashes-*", ["check-incomplete:end-state"]),
-        ("remembers", "controller-failure:spec:not-recreated-*", []),
+        pytest.param(
+            "remembers", "controller-failure:spec:not-recreated-*", [], marks=pytest.mark.nightly
+        ),
     ],
 )
 def test_an_accepted_finding_that_ends_a_change_of_the_spec_is_a_warning(bugs, accepted, warnings):
@@ -140,7 +144,9 @@ def test_a_finding_behind_an_accepted_one_loses_the_faults_that_it_does_not_need
 @pytest.mark.parametrize(
     ("bugs", "accepted"),
     [
-        ("spins", "controller-failure:crash:program-busy-loop*"),
+        pytest.param(
+            "spins", "controller-failure:crash:program-busy-loop*", marks=pytest.mark.nightly
+        ),
         ("panic=nil@load panic=nil@sum", PANIC),  # which a replay could not tell apart
     ],
 )

@@ -250,7 +250,9 @@ time.sleep(1000)
 
 
 @pytest.mark.usefixtures("outcome")
-@pytest.mark.parametrize(("lease_s", "away_s"), [(15, 1), (15, 40), (90, 1)])
+@pytest.mark.parametrize(
+    ("lease_s", "away_s"), [(15, 1), pytest.param(15, 40, marks=pytest.mark.nightly), (90, 1)]
+)
 def test_settling_waits_until_a_program_has_taken_its_lease_over(tmp_path, lease_s, away_s):
     """It only polls meanwhile, and counts the Lease's duration from its own start."""
     (tmp_path / "candidate.py").write_text(f"LEASE_S = {lease_s}{CANDIDATE}")

@@ -87,7 +87,10 @@ def test_it(error):
 """
 
 
-@pytest.mark.parametrize(("options", "failed"), [((), 1), (("--kactors-strict",), 2)])
+@pytest.mark.parametrize(
+    ("options", "failed"),
+    [((), 1), pytest.param(("--kactors-strict",), 2, marks=pytest.mark.nightly)],
+)
 def test_unhandled_errors_are_reported_in_a_world_that_is_never_closed(pytester, options, failed):
     pytester.makepyfile(OPEN_WORLDS)
 

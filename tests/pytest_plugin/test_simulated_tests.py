@@ -238,7 +238,13 @@ STATE = """
 """
 
 
-@pytest.mark.parametrize("decorator", ["@simulate(seeds=20)", "@pytest.mark.kactors_simulate"])
+@pytest.mark.parametrize(
+    "decorator",
+    [
+        pytest.param("@simulate(seeds=20)", marks=pytest.mark.nightly),
+        "@pytest.mark.kactors_simulate",
+    ],
+)
 @pytest.mark.slow
 def test_no_seed_sees_the_fixtures_of_another(run, decorator):
     assert are_as_named(run(STATE.format(decorator=decorator)).outcomes)
@@ -278,7 +284,13 @@ def test_no_seed_sees_the_variables_of_another_and_later_tests_see_those_of_one(
     assert are_as_named(run(source, "--kactors-simulate").outcomes)
 
 
-@pytest.mark.parametrize("decorator", ["@simulate(seeds=3)", "@pytest.mark.kactors_simulate"])
+@pytest.mark.parametrize(
+    "decorator",
+    [
+        pytest.param("@simulate(seeds=3)", marks=pytest.mark.nightly),
+        "@pytest.mark.kactors_simulate",
+    ],
+)
 @pytest.mark.slow
 def test_a_fixture_of_the_session_is_made_once_unless_it_holds_a_thread(run, pytester, decorator):
     source = f"""
@@ -699,7 +711,9 @@ def test_a_thread_that_starts_at_its_first_use_works_in_all_tests(run):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("workers", [(), ("-p", "xdist.plugin", "-n1")])
+@pytest.mark.parametrize(
+    "workers", [(), pytest.param(("-p", "xdist.plugin", "-n1"), marks=pytest.mark.nightly)]
+)
 def test_a_skip_that_a_delay_causes_is_neither_a_pass_nor_the_end(run, workers):
     source = """
         import asyncio, pytest, threading, time
@@ -733,7 +747,13 @@ def test_a_skip_that_a_delay_causes_is_neither_a_pass_nor_the_end(run, workers):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("decorator", ["@simulate(seeds=3)", "@pytest.mark.kactors_simulate"])
+@pytest.mark.parametrize(
+    "decorator",
+    [
+        "@simulate(seeds=3)",
+        pytest.param("@pytest.mark.kactors_simulate", marks=pytest.mark.nightly),
+    ],
+)
 def test_no_seed_sees_the_files_of_another_and_later_tests_see_those_of_one(run, decorator):
     source = f"""
         import contextlib, pathlib, pytest, shutil, sqlite3, tempfile

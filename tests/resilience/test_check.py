@@ -85,7 +85,12 @@ def test_the_same_seed_gives_the_same_result_in_any_number_of_processes(drained)
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "verdict"),
-    [("1m", "held"), ("2s", "violated"), ("web:drain=any", "held"), ("rollout=1m", "violated")],
+    [
+        pytest.param("1m", "held", marks=pytest.mark.nightly),
+        ("2s", "violated"),
+        ("web:drain=any", "held"),
+        pytest.param("rollout=1m", "violated", marks=pytest.mark.nightly),
+    ],
 )
 def test_an_outage_within_its_limit_is_no_finding(drained, monkeypatch, limit, verdict):
     monkeypatch.setattr("kactors.resilience.check.run_trial", lambda *_, **__: drained.trial)
@@ -310,7 +315,9 @@ def test_calls_count_for_the_workload_behind_their_port_of_a_shared_service():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("event", ["rollout", "bad-rollout"])
+@pytest.mark.parametrize(
+    "event", ["rollout", pytest.param("bad-rollout", marks=pytest.mark.nightly)]
+)
 def test_a_pod_that_does_not_listen_at_its_udp_port_does_not_serve(event):
     web = Web()
     web.container["ports"][0]["protocol"] = web.service["ports"][0]["protocol"] = "UDP"
@@ -423,7 +430,11 @@ def test_braces_are_no_placeholders_in_sarif(single):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("replicas", "fail_on", "verdict"),
-    [(1, "advice", "inconclusive"), (2, "broken", "inconclusive"), (2, "advice", "violated")],
+    [
+        (1, "advice", "inconclusive"),
+        pytest.param(2, "broken", "inconclusive", marks=pytest.mark.nightly),
+        (2, "advice", "violated"),
+    ],
 )
 def test_a_run_whose_process_dies_twice_is_missing(monkeypatch, replicas, fail_on, verdict):
     """With two replicas, it is a run that verifies the fix."""

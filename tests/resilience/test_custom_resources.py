@@ -279,7 +279,17 @@ def test_a_metrics_port_beside_a_routed_one_gets_no_calls_and_the_guess_is_print
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("value", [None, 7, "[", [[]], {"a": None}], ids=str)
+@pytest.mark.parametrize(
+    "value",
+    [
+        None,
+        pytest.param(7, marks=pytest.mark.nightly),
+        pytest.param("[", marks=pytest.mark.nightly),
+        [[]],
+        pytest.param({"a": None}, marks=pytest.mark.nightly),
+    ],
+    ids=str,
+)
 def test_a_wrong_type_in_any_field_of_a_custom_resource_gives_a_result(value):
     scaler = ("keda.sh/v1alpha1", "ScaledObject", scaled(minReplicaCount=2).objects[-1]["spec"])
     for version, kind, spec in (*SECRETS, *routes_to("web"), scaler):

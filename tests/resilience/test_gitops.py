@@ -118,7 +118,13 @@ def test_a_mistake_in_an_application_is_named(read, document, message):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "path", ["apps/web/ks.yaml", "apps/web", "apps/web/app", "apps/web/app/release.yaml"]
+    "path",
+    [
+        "apps/web/ks.yaml",
+        pytest.param("apps/web", marks=pytest.mark.nightly),
+        pytest.param("apps/web/app", marks=pytest.mark.nightly),
+        "apps/web/app/release.yaml",
+    ],
 )
 @pytest.mark.reports("variable-not-resolved")
 def test_a_helm_release_gets_what_the_kustomizations_above_it_add(read, path):

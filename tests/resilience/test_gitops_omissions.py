@@ -135,8 +135,10 @@ def test_variables_in_the_descriptions_of_a_crd_cause_no_warning():
     ("name", "other", "namespace"),
     [
         ("team-a-charts", "team-b-charts", "shop"),
-        ("registry1", "registry2", "shop"),
-        ("prometheus-community", "prometheus-community-oci", "shop"),
+        pytest.param("registry1", "registry2", "shop", marks=pytest.mark.nightly),
+        pytest.param(
+            "prometheus-community", "prometheus-community-oci", "shop", marks=pytest.mark.nightly
+        ),
         ("team-chart", "team-charts", "bank"),
     ],
 )

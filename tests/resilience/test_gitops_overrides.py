@@ -124,7 +124,13 @@ def test_the_overrides_and_the_files_that_they_name_are_inputs(tmp_path):
 @pytest.mark.slow
 @pytest.mark.usefixtures("read")
 @pytest.mark.parametrize("file", ["plain/job.yaml", "web/templates/job.yaml"])
-@pytest.mark.parametrize("policy", [{}, {"argocd.argoproj.io/hook-delete-policy": "HookSucceeded"}])
+@pytest.mark.parametrize(
+    "policy",
+    [
+        pytest.param({}, marks=pytest.mark.nightly),
+        {"argocd.argoproj.io/hook-delete-policy": "HookSucceeded"},
+    ],
+)
 def test_a_hook_needs_only_a_prefix_for_its_name(file, policy):
     annotations = {"argocd.argoproj.io/hook": "PreSync"} | policy
     pod = {"restartPolicy": "Never", "containers": [{"name": "migrate", "image": "migrate:1"}]}

@@ -300,9 +300,12 @@ def test_a_link_that_leads_to_another_folder_of_a_chart_is_a_change():
     "files",
     [
         {},
-        {"web/kustomization.yaml": {"resources": ["all.yaml", "link.yaml"]}},
+        pytest.param(
+            {"web/kustomization.yaml": {"resources": ["all.yaml", "link.yaml"]}},
+            marks=pytest.mark.nightly,
+        ),
         {"flux.yaml": flux_kustomization("web", "web")},
-        {"argo.yaml": application(path="web")},
+        pytest.param({"argo.yaml": application(path="web")}, marks=pytest.mark.nightly),
     ],
 )
 def test_a_link_to_a_manifest_is_one_of_its_folder(files):
@@ -924,7 +927,11 @@ def test_an_application_that_only_the_baseline_has_is_pointed_out():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("user", "moved", "status"),
-    [(using_settings(), SETTINGS, 0), (ingress("db", 5432), service(), 0), (mounting(), CLAIM, 1)],
+    [
+        (using_settings(), SETTINGS, 0),
+        pytest.param(ingress("db", 5432), service(), 0, marks=pytest.mark.nightly),
+        (mounting(), CLAIM, 1),
+    ],
     ids=["ConfigMap", "Service", "PVC"],
 )
 def test_an_application_may_hand_an_object_without_data_to_another(user, moved, status):
@@ -947,7 +954,9 @@ def test_a_name_that_another_application_gets_in_the_same_change_is_no_typo(name
     ("user", "old", "new"),
     [
         ([ingress("db", 5432)], service(), service(port=1)),
-        (using_settings(), SETTINGS, SETTINGS | {"data": {"b": "1"}}),
+        pytest.param(
+            using_settings(), SETTINGS, SETTINGS | {"data": {"b": "1"}}, marks=pytest.mark.nightly
+        ),
     ],
     ids=["port", "key"],
 )

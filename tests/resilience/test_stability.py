@@ -112,7 +112,7 @@ def assert_is_stable(objects, check, seeds):
     return {finding.cause for finding in original.findings}
 
 
-@pytest.mark.parametrize("name", usually(list(MARGINAL)[:5], nightly=MARGINAL))
+@pytest.mark.parametrize("name", usually(list(MARGINAL)[:2], nightly=MARGINAL))
 def test_tags_names_order_neighbours_and_seeds_change_no_finding(name):
     objects, events, causes = MARGINAL[name]
     check = Check(events=events, fixes=False)
@@ -126,7 +126,9 @@ def test_each_mistake_is_the_same_in_disguise(name):
     assert_is_stable(mistake.objects(), Check(assume=mistake.assume, fixes=False), [1])
 
 
-@pytest.mark.parametrize("blocking", ["budget_needs_all_pods", "two_budgets"])
+@pytest.mark.parametrize(
+    "blocking", ["budget_needs_all_pods", pytest.param("two_budgets", marks=pytest.mark.nightly)]
+)
 @small_cluster()
 def test_a_drain_that_one_workload_blocks_shows_what_it_does_to_another(blocking):
     objects = [*MISTAKES[blocking].objects(name="api"), *web_with(3, budget=False).objects]
@@ -159,7 +161,7 @@ def test_each_workload_may_be_the_first_to_use_up_a_shared_budget(name):
     assert shown == {"no-budget": {"drain", "drain-all"}}
 
 
-@pytest.mark.parametrize("has_neighbour", [False, True])
+@pytest.mark.parametrize("has_neighbour", [pytest.param(False, marks=pytest.mark.nightly), True])
 def test_the_drains_of_all_nodes_take_a_workload_down_once(has_neighbour):
     objects = [*web_with(1, budget=False, sleep_s=0).objects, *Web("api").objects * has_neighbour]
     row = Check(events=("drain", "drain-all"), fixes=False).run(objects).trial.row("web")
@@ -181,7 +183,10 @@ def daemons_in_sixes():
 
 @pytest.mark.parametrize(
     ("objects", "event", "quorum"),
-    [(nine_apart(), "zone-loss", 5), (daemons_in_sixes(), "rollout", 1)],
+    [
+        pytest.param(nine_apart(), "zone-loss", 5, marks=pytest.mark.nightly),
+        (daemons_in_sixes(), "rollout", 1),
+    ],
     ids=["nine replicas", "DaemonSet"],
 )
 def test_a_neighbour_that_enlarges_the_cluster_changes_no_outage(objects, event, quorum):
@@ -237,7 +242,7 @@ CONCEALING = {
 }
 
 
-@pytest.mark.parametrize("name", usually(CONCEALING, nightly=CONCEALING | MISTAKES))
+@pytest.mark.parametrize("name", usually(["guarded_single"], nightly=CONCEALING | MISTAKES))
 @small_cluster()
 def test_a_verified_fix_is_no_regression(name, monkeypatch):
     objects = CONCEALING.get(name) or MISTAKES[name].objects()
@@ -257,7 +262,7 @@ def with_disk(replicas):
     ("old", "new"),
     [
         (Web().objects, web_with(1).objects),
-        (with_disk(1), with_disk(2)),
+        pytest.param(with_disk(1), with_disk(2), marks=pytest.mark.nightly),
         (web_with(1).objects, MISTAKES["anti_affinity_to_other_pods"].objects()),
     ],
     ids=["one replica", "one disk", "near miss"],
@@ -280,7 +285,12 @@ def replaced_at_once():
     ("stuck", "new", "event"),
     [
         ("budget_needs_all_pods", web_with(1).objects, "drain"),
-        ("budget_needs_all_pods", web_with(2, budget=False).objects, "drain-all"),
+        pytest.param(
+            "budget_needs_all_pods",
+            web_with(2, budget=False).objects,
+            "drain-all",
+            marks=pytest.mark.nightly,
+        ),
         ("one_pod_in_each_zone", replaced_at_once(), "rollout"),
     ],
     ids=["one replica", "no budget", "all pods at once"],

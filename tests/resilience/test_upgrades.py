@@ -948,7 +948,13 @@ def test_the_events_go_on_without_a_service_that_the_cluster_refuses():
 
 @pytest.mark.slow
 @needs_helm
-@pytest.mark.parametrize("origin", ["https://example.com/crd.yaml", "operator/templates/crds.yaml"])
+@pytest.mark.parametrize(
+    "origin",
+    [
+        pytest.param("https://example.com/crd.yaml", marks=pytest.mark.nightly),
+        "operator/templates/crds.yaml",
+    ],
+)
 def test_a_comment_with_the_origin_of_a_crd_is_not_taken_for_its_file(tmp_path, origin):
     other = DEFINITION | {"metadata": {"name": "others.example.com"}}
     crds = f"# Source: {origin}\n" + yaml_text(DEFINITION, other)

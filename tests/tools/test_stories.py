@@ -8,6 +8,7 @@ from copy import deepcopy
 import pytest
 from click.testing import CliRunner
 
+from tests.seeds import usually
 from tools.stories import actions
 from tools.stories.__main__ import main
 from tools.stories.comparison import compare
@@ -25,6 +26,12 @@ STORY = [
     [actions.apply("deployments", spec=actions.workload_spec(actions.pod_spec(), replicas=2))],
     actions.advance(),
 ]
+#: A recorded story of each kind. The nightly run compares all.
+ONE_OF_EACH_KIND = (
+    "apply109", "autoscaler112", "crd114", "crd9001", "cronjob124", "daemonset102", "deployment0",
+    "endpoints127", "job103", "manifest11", "outage115", "owners108", "quota106", "scheduling105",
+    "schema110", "statefulset1", "volumes13",
+)  # fmt: skip
 
 
 @pytest.fixture(scope="module")
@@ -45,7 +52,7 @@ def run(folder, *arguments):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", recorded_names(RECORDINGS))
+@pytest.mark.parametrize("name", usually(ONE_OF_EACH_KIND, nightly=recorded_names(RECORDINGS)))
 def test_a_recorded_story_agrees_in_all_its_steps(name):
     result = compare(Recording.read(RECORDINGS, name), simulations=8)
     assert result.agrees, result.error or "\n".join(map(str, result.differences))

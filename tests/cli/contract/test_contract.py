@@ -25,6 +25,7 @@ from tests.cli.contract.users_code import DATA
 
 #: It prints in Python, to the descriptor, in a subprocess, and when Python exits.
 TALKS = "print('one'); os.write(1, b'two'); os.system('echo three'); atexit.register(print, 'four')"
+SIGNALS = {stop.name: stop for stop in (signal.SIGINT, signal.SIGTERM)}
 
 
 def commands(group=main, path="kactors ") -> Iterator[tuple[str, click.Command]]:
@@ -54,6 +55,25 @@ def offered(column: Column, *options: str) -> str:
 def columns(trait="", but=()):
     chosen = [column for column in COLUMNS if trait in column.traits and column.name not in but]
     return pytest.mark.parametrize("column", chosen, ids=lambda column: column.name)
+
+
+def cells(trait, argument, variants, *, all_for):
+    """Parametrize a test with each column and each variant of a row, by the variants' names.
+
+    The default run tries the first variant in all columns, and the others only in ``all_for``.
+    """
+    cases = [
+        pytest.param(
+            column,
+            value,
+            id=f"{name}-{column.name}",
+            marks=pytest.mark.nightly if place and column.name not in all_for else (),
+        )
+        for place, (name, value) in enumerate(variants.items())
+        for column in COLUMNS
+        if trait in column.traits
+    ]
+    return pytest.mark.parametrize(("column", argument), cases)
 
 
 def verdicts_in(part: object) -> Iterator[str]:
@@ -176,8 +196,7 @@ def test_a_failed_import_gives_its_line(tmp_path, column, statement, spelling):
 
 
 @pytest.mark.slow
-@columns("calls")
-@pytest.mark.parametrize("statement", ["raise KeyError", "sys.exit(0)"], ids=["raises", "exits"])
+@cells("calls", "statement", {"exits": "sys.exit(0)", "raises": "raise KeyError"}, all_for=["run"])
 def test_a_later_error_gives_its_line(tmp_path, column, statement):
     ended = run_in(tmp_path, column, at_work=statement)
 
@@ -196,8 +215,7 @@ def test_no_output_replaces_an_input(tmp_path, column):
 
 
 @pytest.mark.slow
-@columns("stopped")
-@pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM], ids=lambda stop: stop.name)
+@cells("stopped", "stop", SIGNALS, all_for=["hunt", "script", "pytest"])
 def test_an_interrupt_is_inconclusive_and_leaves_results(tmp_path, column, stop):
     options = offered(column, "--json -", "--junit junit.xml")
     at_work = "pass" if "--resume" in column.long else "wait_for_signal()"

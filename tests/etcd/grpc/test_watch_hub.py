@@ -241,7 +241,7 @@ def test_an_unanswered_request_for_progress_does_not_block_later_ones(key: bytes
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(usually(2, nightly=4)))
 @pytest.mark.parametrize("asks_first", [True, False])
 def test_progress_is_in_order_with_the_events_of_a_watch_that_catches_up(
     asks_first: bool, seed: int
