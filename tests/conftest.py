@@ -24,7 +24,7 @@ from hypothesis.internal.conjecture import providers
 
 from kactors.faults.untested import UntestedWarning, report_pending
 from kactors.forks.forked_process import in_copy
-from kactors.interpreter.preloading import modules_on_demand, preload
+from kactors.interpreter.preloading import preload
 from kactors.programs.patches import install_basics
 from kactors.runtime.sim.huge_pages import heap_ranges
 from kactors.system import platforms
@@ -102,7 +102,7 @@ def pytest_collection_finish() -> None:
             "kactors.scenario.campaigns.shrink_file",
             "kactors.testing.raft",
             "kactors.operators.planted_bugs",
-            *modules_on_demand(),
+            "kactors.interpreter.preloaded",
         ]
     )
     forkserver.set_forkserver_preload = lambda *_, **__: None
@@ -238,7 +238,6 @@ def without_default_roles(request: pytest.FixtureRequest, monkeypatch: pytest.Mo
 @pytest.fixture
 def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let hunts do their jobs in this process, where a mutant may be planted."""
-    from kactors.search import workers
     from kactors.search.workers import JobResult
 
     def run_here(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any]]:
@@ -246,7 +245,7 @@ def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
         for number, result in enumerate(results):
             yield JobResult(number, result)
 
-    monkeypatch.setattr(workers, "run_series", run_here)
+    monkeypatch.setattr("kactors.search.runner.run_series", run_here)
 
 
 @pytest.fixture

@@ -6,7 +6,6 @@ from importlib import import_module
 from pathlib import Path
 
 from kactors import PUBLIC_MODULES
-from kactors.interpreter.exports import exported_names
 
 ROOT = Path(__file__).parents[1]
 FILES = re.compile(r"`([\w./]+\.py)`")
@@ -45,7 +44,7 @@ def ambiguous(modules: Iterable[str]) -> list[str]:
     meanings: dict[str, object] = {}
     found = set()
     for module in modules:
-        for name in exported_names(module):
+        for name in import_module(module).__all__:
             value = getattr(import_module(module), name)
             if meanings.setdefault(name, value) is not value:
                 found.add(name)

@@ -10,11 +10,9 @@ import re
 from collections.abc import Iterator
 from functools import cache
 from importlib import import_module
-from itertools import chain
 from typing import Any, Final, TypeAlias
 
 from kactors import PUBLIC_MODULES
-from kactors.interpreter.exports import exported_names
 
 _Function: TypeAlias = ast.FunctionDef | ast.AsyncFunctionDef
 #: A longer definition would be harder to read in a signature than the name of its alias.
@@ -44,10 +42,10 @@ def _aliases(module: str) -> dict[str, str]:
     aliases = {}
     for node in _statements(module):
         match node:
-            case ast.AnnAssign(
-                ast.Name(name), ast.Name("TypeAlias"), ast.expr() as value
-            ) | ast.Assign(
-                [ast.Name(name)], ast.BinOp(op=ast.BitOr()) | ast.Subscript() as value
+            case (
+                ast.AnnAssign(ast.Name(name), ast.Name("TypeAlias"), ast.expr() as value)
+                | ast.Assign([ast.Name(name)], ast.BinOp(op=ast.BitOr()) | ast.Subscript() as value)
+                | ast.TypeAlias(ast.Name(name), [], value)
             ) if len(ast.unparse(value)) <= _ALIAS_LONGEST:
                 aliases[name] = _unquoted(value)
     return aliases
@@ -55,11 +53,10 @@ def _aliases(module: str) -> dict[str, str]:
 
 @cache
 def _origins(module: str) -> dict[str, str]:
-    """Return the module from which each name is imported, also only for type checkers."""
-    blocks = (node.body if isinstance(node, ast.If) else [node] for node in _statements(module))
+    """Return the module from which each name is imported."""
     return {
         alias.name: str(node.module)
-        for node in chain.from_iterable(blocks)
+        for node in _statements(module)
         if isinstance(node, ast.ImportFrom)
         for alias in node.names
     }
@@ -67,11 +64,8 @@ def _origins(module: str) -> dict[str, str]:
 
 @cache
 def value_in(module: str, name: str) -> Any:
-    """Return what a name means in a module, also if only type checkers import it; else None."""
-    value = getattr(import_module(module), name, None)
-    if value is None and name in _origins(module):
-        return getattr(import_module(_origins(module)[name]), name, None)
-    return value
+    """Return what a name means in a module; None if it has no such name."""
+    return getattr(import_module(module), name, None)
 
 
 @cache
@@ -79,7 +73,7 @@ def _is_public(module: str, name: str) -> bool:
     """Return whether a name of a module is exported, and not merely spelled like one that is."""
     value = getattr(import_module(module), name, None)
     return any(
-        name in exported_names(public) and getattr(import_module(public), name) is value
+        name in import_module(public).__all__ and getattr(import_module(public), name) is value
         for public in PUBLIC_MODULES
     )
 

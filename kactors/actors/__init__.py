@@ -23,8 +23,6 @@ on any particular actor. In the order of reading:
 * `world`, `live_world`, `shutdown`: hosts with actors, simulated and real, and their orderly end.
 """
 
-from typing import TYPE_CHECKING
-
 from kactors.actors.actor import Actor as Actor
 from kactors.actors.errors import ActorError as ActorError
 from kactors.actors.errors import ActorFailedError as ActorFailedError
@@ -75,15 +73,13 @@ from kactors.actors.system_messages import Inspect as Inspect
 from kactors.actors.system_messages import SystemReport as SystemReport
 from kactors.actors.timer import Timer as Timer
 from kactors.actors.world_host import WorldHost as WorldHost
-from kactors.interpreter.exports import export_on_demand
+from kactors.interpreter.exports import declare_exports
 from kactors.transport.envelope import Address as Address
+lazy from kactors.actors.live_world import LiveWorld as LiveWorld
+lazy from kactors.actors.world import World as World
+lazy from kactors.wire import decode as decode
+lazy from kactors.wire import encode as encode
+lazy from kactors.wire import message as message
+lazy from kactors.wire import remote_error as remote_error
 
-if TYPE_CHECKING:
-    from kactors.actors.live_world import LiveWorld as LiveWorld
-    from kactors.actors.world import World as World
-    from kactors.wire import decode as decode
-    from kactors.wire import encode as encode
-    from kactors.wire import message as message
-    from kactors.wire import remote_error as remote_error
-else:
-    export_on_demand(__name__)
+declare_exports(globals())

@@ -22,7 +22,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Coroutine
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 from kactors.actors.asyncio_use import AsyncioUser
 from kactors.actors.handlers import check_hooks, check_reply_types
@@ -32,16 +32,11 @@ from kactors.actors.reference import Ref, Target, as_address
 from kactors.actors.supervision import RestartPolicy
 from kactors.runtime import Host, Random
 from kactors.transport.envelope import Address
-
-if TYPE_CHECKING:
-    from kactors.actors.life import Life
-    from kactors.actors.request import Request, StreamRequest
-    from kactors.actors.stream_reader import StreamReader
-    from kactors.actors.timer import Timer
-    from kactors.runtime.interface import AsyncFunction
-
-AnswerT = TypeVar("AnswerT")
-EventT = TypeVar("EventT")
+lazy from kactors.actors.life import Life
+lazy from kactors.actors.request import Request, StreamRequest
+lazy from kactors.actors.stream_reader import StreamReader
+lazy from kactors.actors.timer import Timer
+lazy from kactors.runtime.interface import AsyncFunction
 
 
 class Actor(AsyncioUser):
@@ -191,7 +186,7 @@ class Actor(AsyncioUser):
             target = as_address(target)
         self.life.outgoing.send(self.life.address, target, message)
 
-    def request(
+    def request[AnswerT](
         self, target: Target, message: Request[AnswerT], *, timeout: float | None = None
     ) -> Coroutine[Any, Any, AnswerT]:
         """Send a request, wait for the response, and return it.
@@ -274,7 +269,7 @@ class Actor(AsyncioUser):
         # This method is not `async`: returning the coroutine saves a frame for each request.
         return self.life.outgoing.request(self.life.address, target, message, timeout=timeout)
 
-    def request_later(
+    def request_later[AnswerT](
         self,
         target: Target,
         message: Request[AnswerT],
@@ -316,7 +311,9 @@ class Actor(AsyncioUser):
         """Stop waiting for the response to a `request_later`; harmless if it has arrived."""
         self.life.system.outgoing.withdraw(self.life.address, request)
 
-    def open_stream(self, target: Target, message: StreamRequest[EventT]) -> StreamReader[EventT]:
+    def open_stream[EventT](
+        self, target: Target, message: StreamRequest[EventT]
+    ) -> StreamReader[EventT]:
         """Return a stream of events from another actor, for ``async with`` and ``async for``.
 
         The request is sent when the ``async with`` block is entered, which does not wait for the

@@ -27,6 +27,10 @@ from kactors.runtime.interface import AsyncFunction, current
 from kactors.runtime.sim import SimHost
 from kactors.runtime.sim.user_tasks import as_users_task
 from kactors.runtime.user_modules import resolved
+lazy from kactors.programs.loops.host_loop import run_on_host_loop
+lazy from kactors.programs.patches import install_basics
+lazy from kactors.runtime.aio.leftovers import note_leftovers
+lazy from kactors.runtime.live.guest import run_beside_guest
 
 _OBJECTS_MAX: Final = 5_000
 """The search looks at no more objects than this, so that large data do not slow down a start."""
@@ -71,8 +75,6 @@ def with_loop_if_needed(host: Host, async_fn: AsyncFunction, *code: object) -> A
         return _beside_guest_if_needed(host, run, code)
     run = async_fn
     if (use := find_use(*code)) is not Use.NOTHING and use & Use.ASYNCIO:  # `&` is slow
-        from kactors.programs.loops.host_loop import run_on_host_loop
-
         run = partial(run_on_host_loop, host, async_fn)
     elif _is_users(code):
         _install_basics(len(sys.modules))
@@ -85,8 +87,6 @@ def with_loop_if_needed(host: Host, async_fn: AsyncFunction, *code: object) -> A
 def _install_basics(modules: int) -> None:
     """Prepare for users' code, and do so again whenever the number of modules has changed."""
     del modules
-    from kactors.programs.patches import install_basics
-
     install_basics()
 
 
@@ -126,8 +126,6 @@ async def _run_owned(async_fn: AsyncFunction, *args: Any) -> Any:
     OWNER.set(Owner(async_fn))
     loop = getattr(current.resolve(), "loop", None)  # only the runtime on asyncio has one
     if loop is not None and not hasattr(loop, "_kactors_notes"):  # an import takes microseconds
-        from kactors.runtime.aio.leftovers import note_leftovers
-
         note_leftovers(loop)
     return await async_fn(*args)
 
@@ -138,8 +136,6 @@ def _beside_guest_if_needed(
     loop = getattr(getattr(host, "world", None), "guest_loop", None)
     if loop is None:
         return async_fn
-    from kactors.runtime.live.guest import run_beside_guest
-
     # In a guest run, code that uses both has always run on trio, and must stay there.
     use = find_use(*code)
     if use is Use.ASYNCIO or use & Use.DECLARED:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextvars import Context, copy_context
 from math import inf
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.actors.actor import Actor
 from kactors.actors.asyncio_use import stays_on_loop, with_loop_if_needed
@@ -32,10 +32,8 @@ from kactors.runtime import (
 )
 from kactors.runtime.sim.user_tasks import InContext
 from kactors.transport.envelope import Address, Envelope
-
-if TYPE_CHECKING:
-    from kactors.actors.family import Family
-    from kactors.actors.system import System
+lazy from kactors.actors.family import Family
+lazy from kactors.actors.system import System
 
 AWAKE_MAX: Final = 128
 """An actor may rest if its host has this many others when it starts.

@@ -13,7 +13,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from functools import partial
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import ACTOR_ENDING, HandlerError, OverloadedError, StreamBrokenError
@@ -34,9 +34,7 @@ from kactors.runtime import CancelScope
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.envelope import Address, Envelope
 from kactors.wire import tag_of
-
-if TYPE_CHECKING:
-    from kactors.actors.life import Life
+lazy from kactors.actors.life import Life
 
 
 class BoundHandler(ABC):

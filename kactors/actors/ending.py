@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import Enum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.actors.errors import (
     ACTOR_ENDING,
@@ -19,10 +19,8 @@ from kactors.actors.supervision import RestartHistory, RestartPolicy
 from kactors.runtime import Waiter, waiter
 from kactors.transport.envelope import Address
 from kactors.wire import encode
-
-if TYPE_CHECKING:
-    from kactors.actors.family import Family
-    from kactors.actors.system import System
+lazy from kactors.actors.family import Family
+lazy from kactors.actors.system import System
 
 _BUGS: Final = (AssertionError, HandlerError)
 """Errors that no restart can fix, and that no supervisor may hide."""

@@ -5,15 +5,13 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable
 from contextvars import Context, copy_context
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from kactors.actors.turns import outside_of_turn
 from kactors.runtime import Waiter, checkpoint, sleep, waiter
 from kactors.runtime.contexts import context_for_child
-
-if TYPE_CHECKING:
-    from kactors.actors.cell import Cell
-    from kactors.runtime.interface import AsyncFunction
+lazy from kactors.actors.cell import Cell
+lazy from kactors.runtime.interface import AsyncFunction
 
 STOPPING_MAX: Final = 2_000
 """The number of siblings that stop at a time.

@@ -19,16 +19,14 @@ the request fails, but not the actor.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.actors.errors import AnswerGoneError, AnswerTooLargeError
 from kactors.actors.request import StreamRequest, check_plain_answer
 from kactors.runtime import sleep
 from kactors.wire import DEFAULT_LIMITS, REGISTRY, FrameTooLarge, Limits, encode, message
 from kactors.wire.answers import encode_answer
-
-if TYPE_CHECKING:
-    from kactors.transport.envelope import Envelope
+lazy from kactors.transport.envelope import Envelope
 
 ENVELOPE_BYTES_MAX: Final = DEFAULT_LIMITS.size_bytes
 """The longest message that travels in one piece."""

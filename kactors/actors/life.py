@@ -6,7 +6,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from contextvars import copy_context
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
+lazy from asyncio import current_task
 
 from kactors.actors.dispatch import AsyncMessages, BoundHandler, PlainMessages, QueuedRequest, bind
 from kactors.actors.errors import ACTOR_ENDING, OverloadedError, leaves
@@ -22,13 +23,11 @@ from kactors.runtime import CancelScope, Nursery, checkpoint, move_on_after, sle
 from kactors.runtime.contexts import end_leftovers
 from kactors.transport.envelope import Address, Envelope
 from kactors.wire import encode, tag_of
-
-if TYPE_CHECKING:
-    from kactors.actors.actor import Actor
-    from kactors.actors.cell import Cell
-    from kactors.actors.outgoing import Outgoing
-    from kactors.actors.pending_reply import PendingReply
-    from kactors.runtime.interface import AsyncFunction
+lazy from kactors.actors.actor import Actor
+lazy from kactors.actors.cell import Cell
+lazy from kactors.actors.outgoing import Outgoing
+lazy from kactors.actors.pending_reply import PendingReply
+lazy from kactors.runtime.interface import AsyncFunction
 
 STOP_GRACE: Final = 5.0
 """Seconds that the work in flight may take in a graceful stop, and then `Actor.on_stop`."""
@@ -243,8 +242,6 @@ class Life(LifeTasks):
 
     async def _leave_task_group(self) -> None:
         """Run `Actor.on_stop`, because a group that cancels its task raises only at its exit."""
-        from asyncio import current_task
-
         task = current_task()
         if self._started and not self.cell.problem and task and task.cancelling():
             self._close_mailbox()

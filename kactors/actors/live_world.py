@@ -10,7 +10,9 @@ from math import inf
 from os import PathLike
 from threading import current_thread, main_thread  # noqa: TID251 - live-only module
 from types import FrameType, TracebackType
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, TypeVarTuple
+from typing import Any, Final, Self
+
+lazy import trio  # noqa: TID251 - live-only module
 
 from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.cell import LifecycleListeners
@@ -33,13 +35,9 @@ from kactors.runtime.probes import Probes
 from kactors.transport.envelope import Transport
 from kactors.transport.hooks import MessageHooks
 from kactors.transport.memory import MemoryHub
-
-if TYPE_CHECKING:
-    from kactors.runtime.disk import Disk
-
-InjectorT = TypeVar("InjectorT")
-ResultT = TypeVar("ResultT")
-ArgsT = TypeVarTuple("ArgsT")
+lazy from kactors.runtime.disk import Disk
+lazy from kactors.transport.faulty import FaultyTransport, no_latency
+lazy from kactors.transport.link import LinkRules
 
 MILLISECOND: Final = 1_000_000
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
@@ -119,9 +117,6 @@ class LiveWorld:
         self.live = live.LiveHostGroup(seed)
         self.rules = None
         if faults:
-            from kactors.transport.faulty import no_latency
-            from kactors.transport.link import LinkRules
-
             self.rules = LinkRules(self.live.seed, no_latency())
         self.hooks = MessageHooks(lambda: round(self.live.backend.clock()() * NANOSECONDS))
         self.recorder = recorder
@@ -194,8 +189,6 @@ class LiveWorld:
         On asyncio, this removes what ``loop.add_signal_handler`` has set for these signals.
         """
         if not isinstance(self.live.backend, AsyncioBackend):
-            import trio  # noqa: TID251 - live-only module
-
             with trio.open_signal_receiver(*_SIGNALS) as signals:
                 return signal.Signals(await anext(signals))
         loop = asyncio.get_running_loop()
@@ -212,7 +205,7 @@ class LiveWorld:
                 if not str(getattr(handler, "__module__", "")).startswith(("asyncio.", "uvloop.")):
                     signal.signal(number, handler or signal.SIG_DFL)
 
-    def inject(self, faults: Injectable[InjectorT]) -> InjectorT:
+    def inject[InjectorT](self, faults: Injectable[InjectorT]) -> InjectorT:
         """Inject faults as `World.inject` does; the world must be made with ``faults=True``.
 
         Raises:
@@ -280,7 +273,7 @@ class LiveWorld:
         )
         return host
 
-    async def call(
+    async def call[*ArgsT, ResultT](
         self, host: str, async_fn: Callable[[System, *ArgsT], Awaitable[ResultT]], *args: *ArgsT
     ) -> ResultT:
         """Run ``async_fn(system, *args)`` on a host until it ends; return its result.
@@ -333,8 +326,6 @@ class LiveWorld:
     def _with_fault_rules(self, name: str, transport: Transport) -> Transport:
         if self.rules is None:
             return transport
-        from kactors.transport.faulty import FaultyTransport
-
         return FaultyTransport(transport, self.rules, name, hooks=self.hooks)
 
     def _crash_after_giving_up(self, host: WorldHost, reason: str) -> None:

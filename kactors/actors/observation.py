@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager
 from copy import copy
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Literal
+from typing import Any, Final, Literal
 
 import attrs
 
@@ -15,9 +15,7 @@ from kactors.actors.system_messages import SYSTEM, Headers
 from kactors.interpreter import classes
 from kactors.transport.envelope import Address, Envelope
 from kactors.wire import tag_of
-
-if TYPE_CHECKING:
-    from kactors.actors.outgoing import Outgoing
+lazy from kactors.actors.outgoing import Outgoing
 
 #: Headers whose request is lost or refused are forgotten after this many later ones.
 _WAITING_MAX: Final = 20_000

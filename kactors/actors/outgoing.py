@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Set
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from kactors.actors.errors import (
     DeadlineExceededError,
@@ -31,15 +31,10 @@ from kactors.wire import (
     tag_of,
 )
 from kactors.wire.sharing import decode_shared
-
-if TYPE_CHECKING:
-    from kactors.actors.request import Request, StreamRequest
-    from kactors.actors.sender import Sender
-    from kactors.actors.stream_reader import StreamReader
-    from kactors.actors.stream_table import StreamTable
-
-AnswerT = TypeVar("AnswerT")
-EventT = TypeVar("EventT")
+lazy from kactors.actors.request import Request, StreamRequest
+lazy from kactors.actors.sender import Sender
+lazy from kactors.actors.stream_reader import StreamReader
+lazy from kactors.actors.stream_table import StreamTable
 
 REQUEST_TIMEOUT: Final = 10.0
 """Seconds that a request waits for its response by default."""
@@ -132,7 +127,7 @@ class Outgoing:
         except DeadlineExceededError as late:
             raise DeadlineExceededError(str(target), tag_of(type(message)), late.seconds) from None
 
-    async def request(
+    async def request[AnswerT](
         self,
         source: Address,
         target: Address,
@@ -214,7 +209,7 @@ class Outgoing:
             raise DeadlineExceededError(str(answer.source), tag, seconds)
         return decode_answer(answer, b"".join(parts), LARGE_LIMITS)
 
-    def request_later(
+    def request_later[AnswerT](
         self,
         source: Address,
         target: Address,
@@ -247,7 +242,7 @@ class Outgoing:
         self._sender.ask_at_once(source, target, number, payload)
         return number
 
-    def request_directly(
+    def request_directly[AnswerT](
         self,
         source: Address,
         target: Address,
@@ -291,7 +286,7 @@ class Outgoing:
         if number in self.pending:
             self.pending[number][0].wake(None)
 
-    def open_stream(
+    def open_stream[EventT](
         self, source: Address, target: Address, message: StreamRequest[EventT]
     ) -> StreamReader[EventT]:
         """Create the reading end of a stream; the stream is requested when it is entered.

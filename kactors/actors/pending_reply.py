@@ -1,7 +1,7 @@
 """A pending reply: lets a handler answer a request later, without a task."""
 
 from collections.abc import Callable, MutableMapping
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from kactors.actors.errors import (
     ActorFailedError,
@@ -13,9 +13,7 @@ from kactors.actors.errors import (
 from kactors.actors.system_messages import SYSTEM
 from kactors.transport.envelope import Address, Envelope
 from kactors.wire import WireError, decode, encode
-
-if TYPE_CHECKING:
-    from kactors.actors.sender import Sender
+lazy from kactors.actors.sender import Sender
 
 
 class Supervised(Protocol):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Container
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.actors.cell import Cell
 from kactors.actors.ending import CellState
@@ -24,9 +24,7 @@ from kactors.actors.turns import IN_TURN, first_probe, next_probes
 from kactors.transport.envelope import Envelope, Kind
 from kactors.wire import WireError, encode, tag_of
 from kactors.wire.sharing import decode_shared
-
-if TYPE_CHECKING:
-    from kactors.actors.system import System
+lazy from kactors.actors.system import System
 
 _HANDLER_KINDS: Final = {
     Kind.REQUEST: HandlerKind.SERVES,

@@ -1,7 +1,7 @@
 """References to actors, through which code sends messages and requests."""
 
 from collections.abc import Coroutine
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import attrs
 
@@ -11,9 +11,6 @@ from kactors.actors.request import Request, StreamRequest
 from kactors.actors.stream_reader import StreamReader
 from kactors.interpreter import classes
 from kactors.transport.envelope import Address
-
-AnswerT = TypeVar("AnswerT")
-EventT = TypeVar("EventT")
 
 
 class SendingSystem(Protocol):
@@ -88,7 +85,7 @@ class Ref:
         """
         await self.system.outgoing.enqueue(self.source, self.target, message, timeout)
 
-    def request(
+    def request[AnswerT](
         self, message: Request[AnswerT], *, timeout: float | None = None
     ) -> Coroutine[Any, Any, AnswerT]:
         """Send a request, wait for the response, and return it.
@@ -141,7 +138,7 @@ class Ref:
         """
         return self.system.outgoing.request(self.source, self.target, message, timeout=timeout)
 
-    def open_stream(self, message: StreamRequest[EventT]) -> StreamReader[EventT]:
+    def open_stream[EventT](self, message: StreamRequest[EventT]) -> StreamReader[EventT]:
         """Return a stream of events, for ``async with`` and ``async for``; see `StreamReader`.
 
         The request is sent when the block is entered, and a refusal is raised by the first read.

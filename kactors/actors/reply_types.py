@@ -17,7 +17,7 @@ from kactors.actors.errors import HandlerError, ReplyTypeWarning
 from kactors.actors.request import alternatives, argument_of, declared_reply, may_be, type_names
 from kactors.wire.any_value import ENCODABLE, can_pack
 
-_COMPUTED: Final = object()
+_COMPUTED = sentinel("_COMPUTED")
 _LITERALS: Final = frozenset(
     {"LOAD_CONST", "LOAD_SMALL_INT", "BUILD_STRING", "BUILD_LIST", "BUILD_MAP", "BUILD_TUPLE"}
 )

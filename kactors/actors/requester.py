@@ -1,7 +1,7 @@
 """Requester: the interface of everything that can send requests to actors."""
 
 from collections.abc import Awaitable
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from kactors.actors.reference import Target
 from kactors.actors.request import Request, StreamRequest
@@ -9,8 +9,6 @@ from kactors.actors.stream_reader import StreamReader
 from kactors.actors.system import System
 from kactors.runtime.random import Random
 from kactors.transport.envelope import Address
-
-AnswerT = TypeVar("AnswerT")
 
 
 class HostRequester:
@@ -25,7 +23,7 @@ class HostRequester:
         self._system = system
         self._name = name
 
-    def request(
+    def request[AnswerT](
         self, target: Target, message: Request[AnswerT], *, timeout: float | None = None
     ) -> Awaitable[AnswerT]:
         """Send a request and wait for the response."""
@@ -43,7 +41,7 @@ class HostRequester:
 class Requester(Protocol):
     """Sends requests and opens streams: an `Actor`, or a `HostRequester`."""
 
-    def request(
+    def request[AnswerT](
         self, target: Address, message: Request[AnswerT], *, timeout: float | None = None
     ) -> Awaitable[AnswerT]:
         """Send a request and wait for its answer."""

@@ -14,7 +14,7 @@ from functools import lru_cache
 from inspect import CO_COROUTINE
 from math import inf
 from types import CodeType, FunctionType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.actors.errors import NotAliveError
 from kactors.actors.mailbox import Mailbox
@@ -24,9 +24,8 @@ from kactors.runtime.contexts import context_for_child
 from kactors.runtime.interface import AsyncFunction, Runtime, current, name_of
 from kactors.runtime.sim.kernel import Kernel
 from kactors.runtime.sim.user_tasks import InContext
-
-if TYPE_CHECKING:
-    from kactors.actors.cell import Cell
+lazy from kactors.actors.cell import Cell
+lazy from kactors.runtime.aio.task import absorb_cancellation
 
 LINGER_SECONDS: Final = 1.0
 """A life that is woken up within so many seconds stays awake until it was idle for as long."""
@@ -135,8 +134,6 @@ class LifeTasks:
         except self.runtime.cancelled_class() as error:
             if self.runtime.current_effective_deadline() == -inf:
                 raise
-            from kactors.runtime.aio.task import absorb_cancellation
-
             absorb_cancellation(error)
 
     def _call_at_rest(self, function: Callable[..., Any], *args: Any) -> Any:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from kactors.actors.errors import NotAliveError, StreamBrokenError
 from kactors.actors.large_messages import LARGE_LIMITS, EventPart
@@ -11,13 +11,9 @@ from kactors.runtime import EndOfChannel, Waiter, checkpoint, waiter
 from kactors.transport.envelope import Address, Envelope, Kind
 from kactors.wire import WireError, decode, encode
 from kactors.wire.sharing import decode_shared
+lazy from kactors.actors.stream_table import StreamTable
 
-if TYPE_CHECKING:
-    from kactors.actors.stream_table import StreamTable
-
-T = TypeVar("T")
-
-_NO_EVENT: Final[Any] = object()
+_NO_EVENT: Final[Any] = sentinel("_NO_EVENT")
 
 NEVER_OPENED: Final = "the server has taken the request for a copy of an old one"
 """The problem of a stream whose request has arrived after thousands of later ones."""
@@ -218,7 +214,7 @@ class StreamReader[EventT]:
         """End a running `receive_within` now."""
         self._wake_receiver()
 
-    def _take_event(self, otherwise: T) -> EventT | T:
+    def _take_event[T](self, otherwise: T) -> EventT | T:
         """Return the next event; ``otherwise`` if it has not arrived completely."""
         while self._arrived:
             event = self._decode_event(self._take())

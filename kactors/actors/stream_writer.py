@@ -15,7 +15,7 @@ no message from the other side has arrived for too long. No event is ever skippe
 """
 
 from itertools import chain
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
+from typing import Any, Final, NamedTuple, NoReturn
 
 import attrs
 
@@ -27,10 +27,7 @@ from kactors.runtime import CancelScope, Waiter, checkpoint, move_on_after, wait
 from kactors.transport.envelope import Address, Kind
 from kactors.wire import EncodeError, encode
 from kactors.wire.answers import encode_answer
-
-if TYPE_CHECKING:
-    from kactors.actors.stream_table import StreamTable
-
+lazy from kactors.actors.stream_table import StreamTable
 
 KEPT_MAX: Final = 4096
 """The maximum number of events kept for one reader, however large a window it requests."""

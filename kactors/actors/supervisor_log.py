@@ -6,15 +6,12 @@ import logging
 import sys
 from collections.abc import Iterable
 from traceback import walk_tb
-from typing import TYPE_CHECKING
 
 from kactors.actors.errors import KilledError, leaves, text_of
 from kactors.actors.logs import LOGGER, ActorLogger
 from kactors.actors.system_messages import SYSTEM
 from kactors.evidence.supervision_log import supervisors_are_quiet
-
-if TYPE_CHECKING:
-    from kactors.actors.cell import Cell
+lazy from kactors.actors.cell import Cell
 
 
 class SupervisorLog:

@@ -25,7 +25,7 @@ from collections.abc import Callable, Collection, Set
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.actors.actor import Actor
 from kactors.actors.cell import Cell
@@ -65,9 +65,7 @@ from kactors.runtime.sim import SimHost
 from kactors.transport.envelope import Address, Deliver, Envelope, Kind, Transport
 from kactors.wire import encode, tag_of
 from kactors.wire.sharing import encode_shared
-
-if TYPE_CHECKING:
-    from kactors.runtime.interface import AsyncFunction
+lazy from kactors.runtime.interface import AsyncFunction
 
 DRAIN_SECONDS: Final = 1.0
 """Seconds for sending queued messages when a system stops."""

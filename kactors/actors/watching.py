@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from math import inf
-from typing import TYPE_CHECKING
 
 from kactors.actors.errors import HandlerError, RequestError, StreamBrokenError
 from kactors.actors.handlers import is_handler
@@ -11,10 +10,8 @@ from kactors.actors.stream_reader import NEVER_OPENED
 from kactors.actors.system_messages import SYSTEM, WatchActor
 from kactors.runtime import CancelScope
 from kactors.transport.envelope import Address
-
-if TYPE_CHECKING:
-    from kactors.actors.cell import Cell
-    from kactors.actors.life import Life
+lazy from kactors.actors.cell import Cell
+lazy from kactors.actors.life import Life
 
 
 class Watches:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self, TypeVar, TypeVarTuple
+from typing import Any, Self
 
 from kactors.actors.cell import LifecycleListeners
 from kactors.actors.observation import Observer
@@ -25,15 +25,11 @@ from kactors.storage.disk_faults import DiskLatency, SsdLatency
 from kactors.storage.sim_disk import SimDisk
 from kactors.transport.link import LatencyOf
 from kactors.transport.sim import SimNetwork
-
-if TYPE_CHECKING:
-    from kactors.programs.lives import Lives
-    from kactors.programs.watch import ProgramWatch
-    from kactors.runtime.disk import Disk
-
-InjectorT = TypeVar("InjectorT")
-ResultT = TypeVar("ResultT")
-ArgsT = TypeVarTuple("ArgsT")
+lazy from kactors.programs.endings import last_lines
+lazy from kactors.programs.errors import ProgramError
+lazy from kactors.programs.lives import Lives
+lazy from kactors.programs.watch import ProgramWatch
+lazy from kactors.runtime.disk import Disk
 
 
 class World:
@@ -219,8 +215,6 @@ class World:
         return host
 
     def _watch_program(self, program: Lives) -> None:
-        from kactors.programs.watch import ProgramWatch
-
         self._programs = self._programs or ProgramWatch(self.simulation.kernel)
         self._programs.add(program)
 
@@ -344,7 +338,7 @@ class World:
     def __exit__(self, exc_type: object = None, error: Any = None, *_: object) -> None:
         self._end(error)
 
-    def inject(self, faults: Injectable[InjectorT]) -> InjectorT:
+    def inject[InjectorT](self, faults: Injectable[InjectorT]) -> InjectorT:
         """Inject faults, with times relative to now; return their injector.
 
         This only schedules the faults, which happen while the world runs. When the world ends, a
@@ -426,9 +420,6 @@ class World:
         Raises:
             ProgramError: none does so within the timeout; the text has the programs' output.
         """
-        from kactors.programs.endings import last_lines
-        from kactors.programs.errors import ProgramError
-
         server = self._host(host)
         ports = self.network.tcp.stack(server.name).ports
         if self.run_until(lambda: any(one.receiver for one in ports.at(port)), timeout=timeout):
@@ -439,7 +430,7 @@ class World:
         lines += filter(None, map(last_lines, server.programs))
         raise ProgramError("\n".join(lines))
 
-    def call(
+    def call[*ArgsT, ResultT](
         self, host: str, async_fn: Callable[[System, *ArgsT], Awaitable[ResultT]], *args: *ArgsT
     ) -> ResultT:
         """Run ``async_fn(system, *args)`` on a host until it ends; return its result.

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from itertools import chain, count
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
+lazy from os import PathLike
 
 import attrs
 
@@ -16,30 +17,27 @@ from kactors.actors.system import System
 from kactors.evidence.trace import Recorder
 from kactors.interpreter import classes
 from kactors.runtime import Host
-from kactors.runtime.interface import name_of
+from kactors.runtime.interface import AsyncFunction, name_of
+lazy from kactors.programs import factory
+lazy from kactors.programs.command import CommandText
+lazy from kactors.programs.files.host_files import HostFiles
+lazy from kactors.programs.lives import Lives
+lazy from kactors.programs.native.prepared_disks import prepare_disk
+lazy from kactors.programs.native.program import NativeProgram
+lazy from kactors.programs.processes.garbage import collect_now_and_then
+lazy from kactors.programs.program import Main, Program, files_of
 
 # Functions import what runs programs: it loads asyncio, which most runs do without.
-if TYPE_CHECKING:
-    from os import PathLike
 
-    from kactors.programs.command import CommandText
-    from kactors.programs.files.host_files import HostFiles
-    from kactors.programs.lives import Lives
-    from kactors.programs.native.program import NativeProgram
-    from kactors.programs.program import Main, Program
-    from kactors.runtime.interface import AsyncFunction
-
-
-InjectorT_co = TypeVar("InjectorT_co", covariant=True)
 
 #: Arguments of `subprocess.run`, each with the name that `run_program` has for it.
 _SUBPROCESS_OPTIONS: Final = {"env": "environment", "cwd": "directory"}
 
 
-class Injectable(Protocol[InjectorT_co]):
+class Injectable[InjectorT](Protocol):
     """Faults that can happen to a world."""
 
-    def injected_into(self, world: Any, /) -> InjectorT_co:
+    def injected_into(self, world: Any, /) -> InjectorT:
         """Start the faults in a `World` or a `LiveWorld`; return their injector."""
 
 
@@ -153,8 +151,6 @@ class WorldHost:
     @property
     def files(self) -> HostFiles:
         """The files of this simulated host, as its programs see them."""
-        from kactors.programs.program import files_of
-
         return files_of(self)
 
     def deploy(
@@ -312,8 +308,6 @@ class WorldHost:
         Raises:
             ProgramError: the command has failed, or it is too late.
         """
-        from kactors.programs.native.prepared_disks import prepare_disk
-
         prepare_disk(self, command, environment or {}, directory)
 
     def _silence_system(self) -> None:
@@ -364,8 +358,6 @@ class ProgramActor(Actor):
 
     async def on_start(self) -> None:
         """Start the program."""
-        from kactors.programs.processes.garbage import collect_now_and_then
-
         self.start_soon(collect_now_and_then, name="garbage")
         self.start_soon(self._program.live, name=f"program {self.name}")
 
@@ -405,13 +397,11 @@ def run_program(
     Args:
         may_exit: like ``may_fail``, but only for its exits, which a harness judges itself.
     """
-    from kactors.programs.factory import make_program, name_of
-
     if not name:  # such as "uvicorn", and "uvicorn-2" for a second one
-        first = name_of(program)
+        first = factory.name_of(program)
         numbered = (f"{first}-{number}" for number in count(2))
         name = next(option for option in chain((first,), numbered) if not host.has_actor(option))
-    installed = make_program(
+    installed = factory.make_program(
         host,
         program,
         name=name,

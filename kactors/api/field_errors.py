@@ -65,11 +65,7 @@ _WITHOUT_VALUE = (
 )
 
 
-class _Omitted(Enum):
-    OMITTED = "omitted"
-
-
-OMITTED = _Omitted.OMITTED
+OMITTED = sentinel("OMITTED")
 """Stands for a value that the message leaves out."""
 
 

@@ -9,6 +9,7 @@ Source: kubernetes apimachinery pkg/util/validation/validation.go, apiserver pkg
 import re
 from collections.abc import Callable
 from functools import lru_cache
+lazy import ipaddress
 
 Faults = tuple[str, ...]
 
@@ -262,8 +263,6 @@ def is_percent(value: str) -> Faults:
 @lru_cache(maxsize=16384)
 def is_ip(value: str) -> Faults:
     """Return the faults of ``value`` as an IPv4 or IPv6 address."""
-    import ipaddress  # a large module, needed for validation only
-
     try:
         ipaddress.ip_address(value)
     except ValueError:

@@ -1,7 +1,7 @@
-"""Readers of pod specs: total resources, restart policies and host ports."""
+"""Readers of pod specs: total resources, restart policies, host ports and claims."""
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Final, Protocol, Self
 
 from kactors.api.meta import labels_of, name_of, namespace_of, owner_of_controller
@@ -281,3 +281,18 @@ def workload_of(pod: Object) -> str:
     elif kind == "Job" and (scheduled := re.fullmatch(r"(.+)-[0-9]{8}", name)):
         kind, name = "CronJob", scheduled[1]  # its Jobs are named after their minute
     return f"{kind} {namespace_of(pod)}/{name}"
+
+
+def claim_names(pod: Object) -> Iterator[tuple[str, str]]:
+    """Yield the names of a pod's claims: in its spec, and that of the ResourceClaim."""
+    for status in field(pod, "status", "resourceClaimStatuses", default=()):
+        yield status["name"], status.get("resourceClaimName") or ""
+    for claim in field(pod, "spec", "resourceClaims", default=()):
+        if name := claim.get("resourceClaimName"):
+            yield claim["name"], name
+
+
+def used_claims(pod: Object) -> list[str]:
+    """Return the names of all ResourceClaims of a pod, including that for extended resources."""
+    extended = field(pod, "status", "extendedResourceClaimStatus", "resourceClaimName")
+    return [name for _, name in claim_names(pod) if name] + ([extended] if extended else [])

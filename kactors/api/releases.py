@@ -14,10 +14,11 @@ from typing import Final
 import attrs
 
 from kactors.api.features import MINOR, PATCHES, enabled
-from kactors.api.kinds import ALL
 from kactors.api.objects import Object
-from kactors.api.registry import REGISTRY, Registry
 from kactors.api.resource import Resource
+lazy from kactors.api.kinds import ALL
+lazy from kactors.api.kinds.removed import REMOVED_VERSIONS
+lazy from kactors.api.registry import REGISTRY, Registry
 
 #: The first release without Deployments in ``extensions/v1beta1``.
 OLDEST_MINOR: Final = 16
@@ -138,8 +139,6 @@ def internal_registry(minor: int) -> Registry:
     """
     if minor == MINOR:
         return REGISTRY
-    from kactors.api.kinds.removed import REMOVED_VERSIONS
-
     warns = minor >= FIRST_WITH_WARNINGS
     removed = [
         attrs.evolve(version.resource, deprecated=version.warning_in(minor))
@@ -220,8 +219,6 @@ def find_removed(api_version: str, kind: str) -> tuple[Resource, str] | None:
     """Return the resource of a kind in a removed version, and advice for its users."""
     if "beta" not in api_version:
         return None
-    from kactors.api.kinds.removed import REMOVED_VERSIONS
-
     for version in REMOVED_VERSIONS:
         if (version.resource.api_version, version.resource.kind) == (api_version, kind):
             first, last = max(version.introduced, OLDEST_MINOR), version.removed - 1

@@ -6,7 +6,7 @@ pkg/apis/autoscaling/v1.
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 import attrs
 
@@ -18,9 +18,7 @@ from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field, put
 from kactors.api.strategy import Strategy
 from kactors.interpreter import classes
-
-if TYPE_CHECKING:
-    from kactors.api.schema import Conformed
+lazy from kactors.api.schema import Conformed
 
 VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
 PROXIED = ("create", "delete", "get", "patch", "update")

@@ -3,7 +3,7 @@
 import ipaddress
 from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache
-from ipaddress import ip_address
+from ipaddress import IPv6Address, ip_address
 from typing import Any, Final
 
 import attrs
@@ -14,6 +14,8 @@ from kactors.interpreter import classes
 
 IPV4: Final = "IPv4"
 IPV6: Final = "IPv6"
+#: kubeadm's ``--service-cidr``.
+SERVICE_CIDR: Final = "10.96.0.0/12"
 _OTHER: Final = {IPV4: IPV6, IPV6: IPV4}
 _POLICY: Final = "spec.ipFamilyPolicy"
 _SINGLE: Final = "SingleStack"
@@ -36,8 +38,6 @@ def canonical_ip(address: str) -> str:
 
 @lru_cache(maxsize=65536)
 def _canonical_ipv6(address: str) -> str:
-    from ipaddress import IPv6Address  # a large module, not needed for IPv4
-
     try:
         return str(IPv6Address(address))
     except ValueError:

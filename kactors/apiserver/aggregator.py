@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from hashlib import blake2b
 from string import punctuation
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote, urlencode
 
 import orjson
@@ -34,11 +34,9 @@ from kactors.apiserver.messages import ExtensionDocument, ExtensionRequest
 from kactors.apiserver.openapi_conversion import v2_to_v3
 from kactors.errors import KactorsError
 from kactors.runtime import Event, fail_after, move_on_after, open_nursery, sleep
-
-if TYPE_CHECKING:
-    from kactors.transport.http.client import Answer, HttpClient
-    from kactors.transport.http.messages import Header, Response
-
+lazy from kactors.apiserver.webhook_client import service_client
+lazy from kactors.transport.http.client import Answer, HttpClient
+lazy from kactors.transport.http.messages import Header, Response
 
 _REGISTRATION: Final = "apiregistration.k8s.io"
 _METHODS: Final = {
@@ -363,8 +361,6 @@ class Aggregator:
     @asynccontextmanager
     async def _client_for(self, service: Object) -> "AsyncIterator[HttpClient]":
         """Return a client for a server; failures of its connection become `ServiceUnavailable`."""
-        from kactors.apiserver.webhook_client import service_client
-
         spec = service["spec"]
         verify = not spec.get("insecureSkipTLSVerify")
         try:
@@ -439,8 +435,6 @@ def _error_in(status: Object, code: int) -> ApiError:
 
 async def _pass_events(answer: "Answer", request: ApiWatch, out: Sink) -> None:
     """Send the events of a server's watch; raise the `ApiError` that refuses or ends it."""
-    from kactors.transport.http.messages import Response
-
     if answer.status != 200:
         refusal = _object_in(Response(answer.status, await answer.read_all()))
         raise _error_in(refusal, answer.status)

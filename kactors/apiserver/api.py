@@ -8,7 +8,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/installer.go`` of Kubernete
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import Final, TypeAlias
 
 import attrs
 
@@ -69,10 +69,13 @@ from kactors.apiserver.subresources.proxy import PROXIED, locate
 from kactors.interpreter import classes
 from kactors.runtime import current_time, sleep
 from kactors.wire import evolve
-
-if TYPE_CHECKING:
-    from kactors.apiserver.converter import Converter
-
+lazy from kactors.apiserver.converter import Converter
+lazy from kactors.apiserver.handlers.versions import (
+    ConvertedEvents,
+    answer_converted,
+    is_handled_unconverted,
+    stored_query,
+)
 
 Audit: TypeAlias = Callable[[User, ApiRequest, ApiResponse], None]
 """A callback for each response, with the user and the request."""
@@ -142,8 +145,6 @@ class Api:
             if resource is not None and resource.storage_prefix:
                 response = await self._on_resource(user, request, notes)
             elif resource is not None and resource.conversion is not None:
-                from kactors.apiserver.handlers.versions import answer_converted
-
                 converter = self._new_converter(resource, resource.conversion)
                 response = await answer_converted(converter, request, partial(self._review, user))
             else:
@@ -202,8 +203,6 @@ class Api:
             raise NotFound(resource.plural, request.name, group=resource.group)
         if resource.conversion is None:
             return await self._dispatch(user, resource, request, notes=notes)
-        from kactors.apiserver.handlers.versions import answer_converted, is_handled_unconverted
-
         form = resource if is_handled_unconverted(resource, request) else resource.conversion.stored
         dispatch = partial(self._dispatch, user, form, requested=resource, notes=notes)
         converter = self._new_converter(resource, resource.conversion)
@@ -243,8 +242,6 @@ class Api:
         return planned
 
     def _new_converter(self, resource: Resource, conversion: Conversion) -> "Converter":
-        from kactors.apiserver.converter import Converter
-
         return Converter(resource, conversion, self.backend.uid, self.backend.resolve_service)
 
     async def watch(self, request: ApiWatch, out: watching.Sink) -> None:
@@ -266,8 +263,6 @@ class Api:
             query: Query = request.query
             fields = None
             if served.conversion is not None:
-                from kactors.apiserver.handlers.versions import stored_query
-
                 fields, query = split_selector(served, query)
                 resource, query = served.conversion.stored, stored_query(served.conversion, query)
             options = ListOptions.parse(query, watch=True, minor=resource.minor)
@@ -317,8 +312,6 @@ class Api:
             if not beginning.state:
                 known = await matching_at(self.backend, converter, fields, namespace, options)
             out = SelectedEvents(out, fields, known)
-        from kactors.apiserver.handlers.versions import ConvertedEvents
-
         return ConvertedEvents(out, converter)
 
     async def check_path(self, asked: CheckPath) -> ApiResponse:

@@ -1,7 +1,6 @@
 """The storage, caches, clock and random numbers that all handlers of one replica share."""
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 import attrs
 
@@ -18,10 +17,7 @@ from kactors.apiserver.errors import CacheNotFresh
 from kactors.apiserver.storage import Storage, Stored, key_of, name_in, prefix_of
 from kactors.interpreter import classes
 from kactors.runtime import Random
-
-if TYPE_CHECKING:
-    from kactors.apiserver.webhook_client import ResolveService
-
+lazy from kactors.apiserver.webhook_client import ResolveService
 
 #: Maximum wait of a read for the cache to reach a revision; upstream's ``blockTimeout``.
 FRESH_SECONDS = 3.0

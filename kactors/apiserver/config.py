@@ -8,6 +8,7 @@ from typing import Final
 import attrs
 
 from kactors.api.features import MINOR
+from kactors.api.service_addresses import SERVICE_CIDR
 from kactors.apiserver.admission.chain import PLUGINS
 from kactors.apiserver.admission.configuration import (
     limited_resources,
@@ -29,8 +30,6 @@ from kactors.transport.envelope import Address
 EVENT_SECONDS: Final = 3600
 #: Upstream's ``--etcd-compaction-interval``.
 COMPACTION_SECONDS: Final = 300.0
-#: kubeadm's ``--service-cidr``.
-SERVICE_CIDR: Final = "10.96.0.0/12"
 #: Addresses of the smallest network for Services that upstream takes.
 SERVICES_MIN: Final = 8
 #: Upstream's ``--service-node-port-range``.

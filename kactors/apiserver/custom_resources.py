@@ -36,6 +36,8 @@ from kactors.apiserver.registry.object_store import ObjectStore
 from kactors.apiserver.registry.write import Write
 from kactors.apiserver.storage import ETCD_ERRORS, Stored, name_in, prefix_of
 from kactors.runtime import Event, sleep
+lazy from kactors.api.custom.definition import resources_of
+lazy from kactors.api.custom.definition_status import TERMINATING, status_of
 
 GROUP: Final = "apiextensions.k8s.io"
 DEFINITIONS: Final = "customresourcedefinitions"
@@ -129,8 +131,6 @@ class CustomResources:
 
         One invalid definition must not affect the others.
         """
-        from kactors.api.custom.definition import resources_of
-
         try:
             return resources_of(definition, minor=self._minor)
         except _SENSELESS as problem:
@@ -159,8 +159,6 @@ class CustomResources:
         return next((form for form in forms if form.api_version == api_version), None)
 
     def _unserved_resources(self, resource: Resource) -> tuple[Resource, ...]:
-        from kactors.api.custom.definition import resources_of
-
         path = (resource.group, resource.plural)
         if path not in self._others:
             entry = self._cache.get("", f"{resource.plural}.{resource.group}")
@@ -199,15 +197,11 @@ class CustomResources:
 
     def _status(self, store: ObjectStore, definition: Object) -> Object:
         """Return the status that a definition should have."""
-        from kactors.api.custom.definition_status import status_of
-
         others = (entry.object for entry in self._cache.select(EVERYTHING))
         return status_of(definition, others, store.backend.now())
 
     async def _empty(self, store: ObjectStore, definition: Object) -> bool:
         """Delete the objects of a definition, then its finalizer; return False if it had any."""
-        from kactors.api.custom.definition import resources_of
-        from kactors.api.custom.definition_status import TERMINATING
 
         def terminating(old: Object) -> object:
             condition = {**TERMINATING, "lastTransitionTime": store.backend.now()}

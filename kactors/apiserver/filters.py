@@ -6,7 +6,6 @@ Source: ``staging/src/k8s.io/apiserver/pkg/server/config.go`` of Kubernetes,
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch
 from kactors.apiserver.api import Api
@@ -20,10 +19,7 @@ from kactors.apiserver.messages import CheckPath
 from kactors.apiserver.request_info import attributes_of
 from kactors.interpreter import classes
 from kactors.runtime import current_time
-
-if TYPE_CHECKING:
-    from kactors.apiserver.audit.outputs import Output
-
+lazy from kactors.apiserver.audit.outputs import Output
 
 _FLOW_CONTROL = "flowcontrol.apiserver.k8s.io"
 

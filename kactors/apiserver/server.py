@@ -27,7 +27,7 @@ import traceback
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.actors.actor import Actor
 from kactors.actors.handlers import serves, streams
@@ -101,10 +101,10 @@ from kactors.apiserver.storage import ETCD_ERRORS, Storage, is_custom, to_api_er
 from kactors.etcd.client import EtcdClient
 from kactors.runtime import current_time
 from kactors.transport.envelope import Address
-
-if TYPE_CHECKING:
-    from kactors.apiserver.audit.outputs import Output
-
+lazy from kactors.apiserver.audit.outputs import LogOutput, Output, WebhookOutput
+lazy from kactors.apiserver.audit.webhook import AuditWebhook
+lazy from kactors.apiserver.flow_control.defaults import FlowControlUpkeep
+lazy from kactors.apiserver.handlers.forward import forward
 
 _RBAC_GROUP: Final = "rbac.authorization.k8s.io"
 #: The status codes of requests that are refused before they reach a handler.
@@ -242,15 +242,11 @@ class ApiServer(Actor):
         log = config.fault_log or self._log
         if config.audit is None:
             return []
-        from kactors.apiserver.audit.outputs import LogOutput, WebhookOutput
-
         outputs: list[Output] = [
             LogOutput(config.audit.write, config.audit_log, self.start_soon, log)
         ]
         settings = config.audit_webhook
         if settings.config_file:
-            from kactors.apiserver.audit.webhook import AuditWebhook
-
             target = load_target(Path(settings.config_file))
             random = self.random("audit webhook")
             webhook = AuditWebhook(target, settings.initial_backoff, random)
@@ -345,8 +341,6 @@ class ApiServer(Actor):
         if self.config.api_services:
             self.start_soon(self._api_services.run, name="local APIServices")
         if self._handlers.flow_control is not None:
-            from kactors.apiserver.flow_control.defaults import FlowControlUpkeep
-
             upkeep = FlowControlUpkeep(self.api.store, self._log)
             self.start_soon(upkeep.run, name="flow control")
         await self._kubernetes_service.run()
@@ -474,8 +468,6 @@ class ApiServer(Actor):
         then handles the request as any other.
         """
         if self.ready and self.aggregator.serves(request.group, request.version):
-            from kactors.apiserver.handlers.forward import forward
-
             await forward(self.api, self._handlers, request, out)
 
     @serves

@@ -32,6 +32,8 @@ from kactors.bench.workloads.thresholds import (
 from kactors.evidence.notice import Notice
 from kactors.interpreter.garbage import frozen_heap
 from kactors.interpreter.preloading import preload
+lazy from kactors.bench.meters.live.run import run_live
+lazy from kactors.bench.meters.live.target import LiveTarget
 
 _END_TO_END: Final = "end-to-end"
 METERS: Final = (ALGORITHM, _END_TO_END, LIVE)
@@ -49,9 +51,6 @@ def _measure(
     elif record.meter == _END_TO_END:
         EndToEndRun(record, progress, seed=seed, masters=masters, settings=settings).run()
     elif record.meter == LIVE:
-        from kactors.bench.meters.live.run import run_live  # other meters need no HTTP
-        from kactors.bench.meters.live.target import LiveTarget
-
         run_live(record, progress, settings.target or LiveTarget(), masters)
     else:
         raise BenchError(f"there is no meter {record.meter!r}: choose from {', '.join(METERS)}")

@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from inspect import signature
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import attrs
 
 from kactors.api.features import MINOR
 from kactors.bench.errors import BenchError
-from kactors.bench.workloads.config import Workload
 from kactors.bench.workloads.gates import open_gates
 from kactors.evidence.notice import Notice
 from kactors.scheduler.config import PluginChoice, PointChoice, Profile, SchedulerConfig
@@ -21,10 +20,9 @@ from kactors.scheduler.framework.plugin import Plugin
 from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.plugins.registry import default_registry
 from kactors.search.user_code import CannotLoad, load, subclass_of
-
-if TYPE_CHECKING:
-    from kactors.bench.meters.live.target import LiveTarget
-    from kactors.scheduler.pod_info import PodInfo
+lazy from kactors.bench.meters.live.target import LiveTarget
+lazy from kactors.bench.workloads.config import Workload
+lazy from kactors.scheduler.pod_info import PodInfo
 
 
 class ReplayPlugin(Plugin):

@@ -10,7 +10,7 @@ from collections.abc import Hashable, Sequence
 from graphlib import CycleError, TopologicalSorter
 from typing import Any
 
-from kactors.checking.model import REFUSED, Impossible, Model, Part
+from kactors.checking.model import REFUSED, Model, Part
 from kactors.checking.operation import Operation
 from kactors.checking.timeline import handovers, is_numbered
 
@@ -78,7 +78,7 @@ class _Joined(Model[tuple[Hashable, ...]]):
 
     def step(
         self, state: tuple[Hashable, ...], operation: Operation
-    ) -> tuple[Hashable, ...] | Impossible:
+    ) -> tuple[Hashable, ...] | REFUSED:
         """Apply an operation to its part."""
         number = self._numbers[_identity(operation)]
         after = self._models[number].step(state[number], operation)

@@ -5,10 +5,9 @@ are pure: states are hashable values, and methods have no side effects. `KeyValu
 `kactors.checking.actions`; for other systems, define a subclass.
 """
 
-import enum
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Sequence
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any
 
 import attrs
 
@@ -31,16 +30,8 @@ from kactors.checking.actions import (
 from kactors.checking.distinct import Decision
 from kactors.checking.operation import Operation
 
-
-class Refused(enum.Enum):
-    """The type of `REFUSED`."""
-
-    REFUSED = "refused"
-
-
 #: The result of `Model.step` for an impossible operation.
-REFUSED: Final = Refused.REFUSED
-Impossible: TypeAlias = Literal[Refused.REFUSED]
+REFUSED = sentinel("REFUSED")
 
 
 class Model[StateT: Hashable](ABC):
@@ -51,7 +42,7 @@ class Model[StateT: Hashable](ABC):
         """Return the initial state."""
 
     @abstractmethod
-    def step(self, state: StateT, operation: Operation) -> StateT | Impossible:
+    def step(self, state: StateT, operation: Operation) -> StateT | REFUSED:
         """Return the state after ``operation``, or `REFUSED` if its result is impossible.
 
         If the outcome of the operation is unknown, any result is possible.
@@ -146,7 +137,7 @@ class KeyValue(Model[tuple[Value | None, ...]]):
 
     def step(
         self, state: tuple[Value | None, ...], operation: Operation
-    ) -> tuple[Value | None, ...] | Impossible:
+    ) -> tuple[Value | None, ...] | REFUSED:
         """Perform the action on a copy of the store, and compare the results."""
         store = {k: held for k, held in zip(self.keys, state, strict=True) if held is not None}
         action = action_of(operation)
@@ -201,7 +192,7 @@ class Register(Model[Value | None]):
         """Return None, because the key does not exist."""
         return None
 
-    def step(self, state: Value | None, operation: Operation) -> Value | Impossible | None:
+    def step(self, state: Value | None, operation: Operation) -> Value | REFUSED | None:
         """Perform the action on the value, and compare the results."""
         action = operation.action
         known = operation.return_ns is not None

@@ -14,7 +14,7 @@ import attrs
 from kactors.checking import distinct_queue
 from kactors.checking.distinct import Decision
 from kactors.checking.edn import plain
-from kactors.checking.model import REFUSED, Impossible, Model, Part
+from kactors.checking.model import REFUSED, Model, Part
 from kactors.checking.operation import Operation
 
 
@@ -111,7 +111,7 @@ class AppendStore(ObjectModel):
         """Return the text of a key that was never written."""
         return ""
 
-    def step(self, state: str, operation: Operation) -> str | Impossible:
+    def step(self, state: str, operation: Operation) -> str | REFUSED:
         """Return the text of the key after an operation."""
         action: Any = operation.action
         match self.name_of(operation):
@@ -168,7 +168,7 @@ class SetModel(ObjectModel):
         """Return an empty set."""
         return frozenset()
 
-    def step(self, state: frozenset[Any], operation: Operation) -> frozenset[Any] | Impossible:
+    def step(self, state: frozenset[Any], operation: Operation) -> frozenset[Any] | REFUSED:
         """Return the set after an operation."""
         action: Any = operation.action
         known, answer = operation.return_ns is not None, operation.result
@@ -258,7 +258,7 @@ class QueueModel(ObjectModel):
         """Return an empty queue."""
         return ()
 
-    def step(self, state: tuple[Any, ...], operation: Operation) -> tuple[Any, ...] | Impossible:
+    def step(self, state: tuple[Any, ...], operation: Operation) -> tuple[Any, ...] | REFUSED:
         """Return the queue after an operation."""
         action: Any = operation.action
         if self.name_of(operation) == "enqueue":
@@ -301,7 +301,7 @@ class LockModel(ObjectModel):
         """Return None: no client holds the lock."""
         return None
 
-    def step(self, state: str | None, operation: Operation) -> str | Impossible | None:
+    def step(self, state: str | None, operation: Operation) -> str | REFUSED | None:
         """Return the holder of the lock after an operation."""
         if operation.result is False:
             return state
@@ -352,7 +352,7 @@ class LeaseModel(ObjectModel):
         """Return None: no client holds the lease."""
         return None
 
-    def step(self, state: _Lease | None, operation: Operation) -> _Lease | Impossible | None:
+    def step(self, state: _Lease | None, operation: Operation) -> _Lease | REFUSED | None:
         """Return the state of the lease after an operation."""
         name, client = self.name_of(operation), operation.client
         if operation.result is False or (name == "read" and operation.return_ns is None):
@@ -406,7 +406,7 @@ class CounterModel(ObjectModel):
         """Return zero."""
         return 0
 
-    def step(self, state: int, operation: Operation) -> int | Impossible:
+    def step(self, state: int, operation: Operation) -> int | REFUSED:
         """Return the number after an operation."""
         action: Any = operation.action
         name = self.name_of(operation)

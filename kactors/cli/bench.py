@@ -32,6 +32,14 @@ from kactors.cli.common.shared_options import (
 )
 from kactors.console.terminal_text import printable
 from kactors.evidence.acceptance import Acceptance
+lazy from kactors.bench.command.external import remove_leftovers
+lazy from kactors.bench.command.session import Session
+lazy from kactors.bench.command.traces import compare_on_trace
+lazy from kactors.bench.command.workloads import measure_workloads
+lazy from kactors.bench.errors import BenchError
+lazy from kactors.search.limits import TimeUp
+lazy from kactors.search.overruns import cut_off_text, killed_if_stuck
+lazy from kactors.search.runner import Runner
 
 #: The names of `kactors.bench.workloads.cases.CASES` and `kactors.bench.run.METERS`, which load
 #: slowly.
@@ -357,15 +365,6 @@ def scheduler(
       2  usage error, or an invalid file
       3  inconclusive: Ctrl-C or --max-time ended the measurement, or no pod was scheduled
     """
-    from kactors.bench.command.external import remove_leftovers
-    from kactors.bench.command.session import Session
-    from kactors.bench.command.traces import compare_on_trace
-    from kactors.bench.command.workloads import measure_workloads
-    from kactors.bench.errors import BenchError
-    from kactors.search.limits import TimeUp
-    from kactors.search.overruns import cut_off_text, killed_if_stuck
-    from kactors.search.runner import Runner
-
     replays = bool(values["traces"]) or values["generate"] is not None
     if not replays and not is_given("meter") and given_options(_OF_LIVE):
         values["meter"] = "live"

@@ -25,6 +25,8 @@ from kactors.evidence.verdict import EXIT_STATUS
 from kactors.interpreter.garbage import collect_rarely_in_command, loading_modules
 from kactors.system import platforms
 from kactors.system.signals import no_lost_ctrl_c, sigterm_as_ctrl_c
+lazy from kactors.cli.common.frame import framed
+lazy from kactors.programs import ProgramError
 
 #: The first section of ``kactors --help``: the three main uses by their titles. Each of their
 #: commands gets a line with its summary.
@@ -109,8 +111,6 @@ class LazyGroup(click.Group):
         collect_rarely_in_command()
         module, _, name = reference.partition(":")
         with loading_modules():
-            from kactors.cli.common.frame import framed  # ``kactors --help`` does not need it
-
             command = getattr(import_module(module), name)
         assert isinstance(command, click.Command), f"{reference} is not a command"
         return framed(command)  # adds the rules for files and errors that all commands share
@@ -127,8 +127,6 @@ class LazyGroup(click.Group):
                 vars(problem)["message"] = printable(problem.message)
                 raise
             except KactorsError as problem:
-                from kactors.programs import ProgramError  # this import is too slow for the top
-
                 # Commands handle their own errors, so any other one is a bug that needs its
                 # traceback. But each of them may be unable to run a user's program, for example
                 # because its executable is missing.

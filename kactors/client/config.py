@@ -1,7 +1,7 @@
 """The configuration of a client: the apiservers, the user, and the timeouts."""
 
 from collections.abc import Callable, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 import attrs
 
@@ -11,8 +11,6 @@ from kactors.api.requests import ApiRequest
 from kactors.client.balancer import PING_SECONDS, is_never_down
 from kactors.interpreter import classes
 from kactors.transport.envelope import Address
-
-AnswerT = TypeVar("AnswerT")
 
 TokenSource = Callable[[], str]
 """Returns the current bearer token; called before each request, so tokens may be renewed."""

@@ -4,28 +4,26 @@ Source: client-go ``util/workqueue/default_rate_limiters.go``; names and numbers
 """
 
 from collections.abc import Hashable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import attrs
 
 from kactors.interpreter import classes
 from kactors.runtime import Random, current_time
 
-AnyItemT_contra = TypeVar("AnyItemT_contra", bound=Hashable, contravariant=True)
 
-
-class RateLimiter(Protocol[AnyItemT_contra]):
+class RateLimiter[ItemT: Hashable](Protocol):
     """Decides when an item may be retried."""
 
-    def when(self, item: AnyItemT_contra) -> float:
+    def when(self, item: ItemT) -> float:
         """Return the seconds that the item has to wait, and count a failure."""
         ...
 
-    def forget(self, item: AnyItemT_contra) -> None:
+    def forget(self, item: ItemT) -> None:
         """Reset the item's failures, because it has succeeded or was given up."""
         ...
 
-    def num_requeues(self, item: AnyItemT_contra) -> int:
+    def num_requeues(self, item: ItemT) -> int:
         """Return how many failures of the item are remembered."""
         ...
 

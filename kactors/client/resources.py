@@ -8,9 +8,9 @@ from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
-from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 from kactors.interpreter import classes
+lazy from kactors.api.registry import REGISTRY
 
 
 @classes.frozen(cache_hash=True)

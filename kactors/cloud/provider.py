@@ -3,8 +3,6 @@
 Source: k8s.io/cloud-provider/cloud.go (``InstancesV2``, ``Routes``, ``LoadBalancer``).
 """
 
-from typing import TypeVar
-
 from kactors.actors.errors import RequestError
 from kactors.actors.request import Request
 from kactors.actors.requester import Requester
@@ -32,8 +30,6 @@ from kactors.cloud.messages import (
 )
 from kactors.transport.envelope import Address
 
-AnswerT = TypeVar("AnswerT")
-
 
 class CloudProvider:
     """Calls the cloud's API; every method raises `CloudCallFailed` on failure.
@@ -49,7 +45,7 @@ class CloudProvider:
         self._api = api
         self._seconds = seconds
 
-    async def _call_cloud_api(self, call: Request[AnswerT]) -> AnswerT:
+    async def _call_cloud_api[AnswerT](self, call: Request[AnswerT]) -> AnswerT:
         try:
             return await self._requester.request(self._api, call, timeout=self._seconds)
         except (CloudError, RequestError) as error:

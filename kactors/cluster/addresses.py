@@ -16,16 +16,19 @@ from collections.abc import Callable, Mapping
 from ipaddress import ip_network
 from typing import Final
 
-from kactors.api.service_addresses import IPV4, IPV6
-from kactors.apiserver.config import SERVICE_CIDR
+from kactors.api.service_addresses import IPV4, IPV6, SERVICE_CIDR
 from kactors.cluster.errors import InvalidTopology
 from kactors.cluster.topology import Topology
-from kactors.node.proxy.dataplane import StaticUnderlay
 from kactors.transport.envelope import Address
+lazy from kactors.node.proxy.dataplane import StaticUnderlay
 
 ETCD: Final = "etcd"
 APISERVER: Final = "kube-apiserver"
-
+SCHEDULER: Final = "kube-scheduler"
+CONTROLLER_MANAGER: Final = "kube-controller-manager"
+KUBELET: Final = "kubelet"
+#: The host of administrators' clients, outside of the cluster.
+ADMIN_HOST: Final = "admin"
 
 #: The tenth of the Services' addresses, as with kubeadm.
 DNS_IP: Final = "10.96.0.10"

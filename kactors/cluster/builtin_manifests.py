@@ -7,7 +7,7 @@ import json
 from typing import Any, Final
 
 from kactors.api.objects import Object
-from kactors.node.ingress.controller import CONTROLLER, INGRESS_IMAGE, SERVICE
+lazy from kactors.node.ingress.controller import CONTROLLER, INGRESS_IMAGE, SERVICE
 
 #: The default StorageClass of new clusters, named as those of kind and minikube.
 DEFAULT_STORAGE_CLASS: Final = "standard"

@@ -27,7 +27,10 @@ from kactors.client.config import ClientConfig
 from kactors.cluster.addon_manager import ADDON_MANAGER, AddonManager, AddonManagerConfig
 from kactors.cluster.addresses import (
     APISERVER,
+    CONTROLLER_MANAGER,
     ETCD,
+    KUBELET,
+    SCHEDULER,
     apiservers,
     dns_ip,
     etcd_members,
@@ -87,9 +90,12 @@ from kactors.node.proxy.dataplane import NETWORK_ACTOR
 from kactors.node.runtime.pod_networks import Accept
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.scheduler import Scheduler, SchedulerContext
+lazy from kactors.cluster.cloud import cloud_controller_manager, cluster_autoscaler
+lazy from kactors.cluster.fast_etcd.member import FastMember
+lazy from kactors.cluster.kubelet_front import simulated_server
+lazy from kactors.etcd.grpc.config import FRONT, ClientUrl, FrontConfig
+lazy from kactors.etcd.grpc.front import EtcdFront
 
-SCHEDULER = "kube-scheduler"
-CONTROLLER_MANAGER = "kube-controller-manager"
 _SYSTEM = "kube-system"
 
 #: In a lean cluster, a pod is reported as starting only if that takes so long.
@@ -145,8 +151,6 @@ def masters(blueprint: Blueprint) -> Iterator[HostPlan]:
 
 def _cloud_controllers(blueprint: Blueprint) -> Iterator[ActorPlan]:
     if blueprint.cloud is not None:
-        from kactors.cluster.cloud import cloud_controller_manager, cluster_autoscaler
-
         yield from cloud_controller_manager(blueprint)
         yield from cluster_autoscaler(blueprint)
 
@@ -157,8 +161,6 @@ def etcd_member(blueprint: Blueprint, host: str) -> ActorPlan:
     own = ETCD_POLICY if blueprint.has_upstream_delays else MEMBER_POLICY
     policy = process_policy(blueprint, ETCD_START, own)
     if shared is not None:
-        from kactors.cluster.fast_etcd.member import FastMember
-
         return ActorPlan(ETCD, lambda: FastMember(config, shared), policy)
     return ActorPlan(ETCD, lambda: EtcdMember(config), policy)
 
@@ -178,9 +180,6 @@ def etcd_config(blueprint: Blueprint, host: str) -> MemberConfig:
 def etcd_front(blueprint: Blueprint, number: int) -> Iterator[ActorPlan]:
     """Yield the gRPC front end of etcd on master ``number``, if it is enabled."""
     if urls := blueprint.topology.etcd_client_urls:
-        from kactors.etcd.grpc.config import FRONT, ClientUrl, FrontConfig
-        from kactors.etcd.grpc.front import EtcdFront
-
         knobs = blueprint.topology.knobs_of("etcd")
         timing = {name: knobs[name] for name in ("progress_seconds",) if name in knobs}
         config = FrontConfig(urls=(ClientUrl.parse(urls[number - 1]),), member=ETCD, **timing)
@@ -332,9 +331,6 @@ def addons(blueprint: Blueprint) -> Iterator[ActorPlan]:
         yield ActorPlan(ADDON_MANAGER, lambda: AddonManager(config))
 
 
-KUBELET = "kubelet"
-
-
 def nodes(blueprint: Blueprint) -> Iterator[HostPlan]:
     """Yield the nodes of a cluster."""
     topology = blueprint.topology
@@ -387,8 +383,6 @@ def network(blueprint: Blueprint, name: str, machine: NodeMachine) -> ActorPlan:
     dns = dns_ip(blueprint.topology) if blueprint.topology.dns_servers else ""
 
     def server(actor: Actor) -> Accept:
-        from kactors.cluster.kubelet_front import simulated_server  # few runs speak HTTP
-
         return simulated_server(blueprint, name, machine.node_ips, actor)
 
     return ActorPlan(

@@ -15,13 +15,13 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from kactors.actors import Actor
-from kactors.actors.world_host import PROGRAM_POLICY
+from kactors.actors.world_host import PROGRAM_POLICY, WorldHost
 from kactors.apiserver.authentication.user import (
     KUBE_CONTROLLER_MANAGER,
     KUBE_SCHEDULER,
@@ -30,7 +30,8 @@ from kactors.apiserver.authentication.user import (
 )
 from kactors.client.config import ClientConfig
 from kactors.client.leader_election import LeaderElectionConfig
-from kactors.cluster.components import CONTROLLER_MANAGER, SCHEDULER, NodeLifecycleTimes
+from kactors.cluster.addresses import CONTROLLER_MANAGER, SCHEDULER
+from kactors.cluster.components import NodeLifecycleTimes
 from kactors.cluster.errors import ClusterError
 from kactors.cluster.http_front import http_front, kubeconfig
 from kactors.cluster.plan import CONTROLLER_LIMIT, ActorPlan, Blueprint
@@ -38,9 +39,6 @@ from kactors.controllers.controller_manager import CONTROLLERS, ControllerManage
 from kactors.programs.factory import make_program
 from kactors.programs.processes.garbage import collect_now_and_then
 from kactors.runtime import sleep
-
-if TYPE_CHECKING:
-    from kactors.actors.world_host import WorldHost
 
 #: Below ``/var`` a program never sees the machine's own files.
 _FOLDER: Final = "/var/run/kubernetes"

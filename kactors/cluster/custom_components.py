@@ -10,11 +10,12 @@ import attrs
 from kactors.api.objects import Object
 from kactors.cluster.errors import InvalidTopology
 from kactors.interpreter import classes
-from kactors.scheduler.config import PluginChoice, PointChoice, SchedulerConfig
-from kactors.scheduler.core import SchedulerCore
-from kactors.scheduler.framework.cycle_state import Handle
-from kactors.scheduler.framework.plugin import Plugin
-from kactors.scheduler.plugins.registry import default_registry
+lazy from kactors.programs import name_of
+lazy from kactors.scheduler.config import PluginChoice, PointChoice, SchedulerConfig
+lazy from kactors.scheduler.core import SchedulerCore
+lazy from kactors.scheduler.framework.cycle_state import Handle
+lazy from kactors.scheduler.framework.plugin import Plugin
+lazy from kactors.scheduler.plugins.registry import default_registry
 
 
 @classes.frozen(repr=False)
@@ -133,8 +134,6 @@ class CustomProgram:
 
     @name.default
     def _default_name(self) -> str:
-        from kactors.programs import name_of
-
         return name_of(self.program)
 
     def __attrs_post_init__(self) -> None:

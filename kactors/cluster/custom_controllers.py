@@ -7,11 +7,11 @@ from typing import Any
 
 import attrs
 
-from kactors.apiserver.authentication.user import admin_user, service_account_user
-from kactors.client.controller import Controller, ControllerContext
 from kactors.cluster.errors import InvalidTopology
-from kactors.cluster.plan import ActorPlan, Blueprint, HostPlan
 from kactors.interpreter import classes
+lazy from kactors.apiserver.authentication.user import admin_user, service_account_user
+lazy from kactors.client.controller import Controller, ControllerContext
+lazy from kactors.cluster.plan import ActorPlan, Blueprint, HostPlan
 
 _WORD = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])|_")
 
@@ -48,7 +48,7 @@ class CustomController:
             default it is an administrator.
     """
 
-    factory: Callable[[ControllerContext], Controller]
+    factory: "Callable[[ControllerContext], Controller]"
     name: str = attrs.field(kw_only=True)
     replicas: int = attrs.field(default=1, kw_only=True)
     service_account: str = attrs.field(default="", kw_only=True, validator=_check_account)

@@ -21,6 +21,8 @@ from kactors.faults.when import Messages, Point, matches, matches_address
 from kactors.node.dns.records import DnsQuery
 from kactors.node.proxy.dataplane import Connect
 from kactors.wire import tag_of
+lazy from kactors.cluster.fast_etcd.shared_store import SharedStore
+lazy from kactors.faults.disk import DiskFault, LoseDisk
 
 #: The requests of which a cluster sends most. Nobody changes them or their answers.
 SHORTCUTS: Final = (ApiRequest, ApiWatch, Range, Txn, Watch, Connect, DnsQuery)
@@ -75,8 +77,6 @@ def _refuse_exact_fault(masters: tuple[str, ...], fault: Fault) -> None:
 
 def _strikes_disk(fault: Fault, masters: tuple[str, ...]) -> bool:
     """Return whether a fault may change the disk of a master."""
-    from kactors.faults.disk import DiskFault, LoseDisk
-
     return isinstance(fault, DiskFault | LoseDisk) and bool(masters_among([fault.host], masters))
 
 
@@ -138,7 +138,5 @@ def with_store(blueprint: Blueprint, world: World) -> Blueprint:
     if topology.detail != FAST:
         return blueprint
     world.fault_checks.append(partial(_refuse_exact_fault, topology.master_names))
-    from kactors.cluster.fast_etcd.shared_store import SharedStore
-
     shared = SharedStore(world, etcd_config(blueprint, topology.master_names[0]))
     return attrs.evolve(blueprint, shared_store=shared)

@@ -24,6 +24,7 @@ from kactors.controllers.certificates.authority import BACKDATED, SigningAuthori
 from kactors.transport.endpoint import split_endpoint
 from kactors.transport.envelope import Address
 from kactors.transport.streams.tls import repeatable_server_context
+lazy from kactors.apiserver.http.front import HttpFront
 
 HTTP_FRONT = "kube-apiserver-http"
 _NAME_MAX: Final = 64  # of a certificate's common name
@@ -43,9 +44,6 @@ def http_front(
     It also listens on ``second_address`` if the machine has it; ``options`` are further fields of
     the `HttpFrontConfig`.
     """
-    # Few runs speak HTTP, and the front is a tenth of all modules.
-    from kactors.apiserver.http.front import HttpFront
-
     address, port = split_endpoint(endpoint)
     config = HttpFrontConfig(
         apiserver=Address(host, APISERVER),

@@ -8,7 +8,7 @@ can be set as well, with names like ``component.field``.
 import math
 from collections.abc import Mapping
 from importlib import import_module
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import attrs
 from attrs import AttrsInstance
@@ -16,9 +16,6 @@ from attrs import AttrsInstance
 from kactors.cluster.errors import InvalidTopology
 from kactors.errors import KactorsError
 from kactors.interpreter import classes
-
-ConfigT = TypeVar("ConfigT", bound=AttrsInstance)
-
 
 #: The configuration that holds the defaults of each component, as ``module:class``.
 _CONFIGS: Final[Mapping[str, str]] = {

@@ -7,7 +7,7 @@ message, so it never influences the cluster.
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import Any, NamedTuple, cast
 
 from kactors.actors import Actor, World
 from kactors.api.codec import decode
@@ -29,8 +29,6 @@ from kactors.node.machine import Life, NodeMachine
 from kactors.node.proxy.dataplane import Connection
 from kactors.node.proxy.table import ServiceTable
 from kactors.node.runtime.cri import ContainerStatus
-
-ActorT = TypeVar("ActorT", bound=Actor)
 
 
 class RunningContainer(NamedTuple):
@@ -145,7 +143,7 @@ class Observer:
 
     # -- actors and leaders --------------------------------------------------------------
 
-    def of_kind(self, kind: type[ActorT]) -> list[tuple[str, ActorT]]:
+    def of_kind[ActorT: Actor](self, kind: type[ActorT]) -> list[tuple[str, ActorT]]:
         """Return all actors of a class that are not down, with their hosts."""
         known: list[tuple[str, str, ActorT]] | None = self._kinds.get(kind)
         if known is None:

@@ -15,9 +15,10 @@ components. *Upstream* is the real Kubernetes, whose behaviour kactors imitates.
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
+from attrs import AttrsInstance
 
 from kactors.actors import Actor, RestartPolicy
 from kactors.api.objects import Object
@@ -30,17 +31,15 @@ from kactors.client.leader_election import LeaderElectionConfig
 from kactors.cluster.addresses import apiservers, wires
 from kactors.cluster.custom_components import CustomPlugin
 from kactors.cluster.errors import InvalidTopology
-from kactors.cluster.knobs import COMPONENTS, ConfigT, configured
+from kactors.cluster.knobs import COMPONENTS, configured
 from kactors.cluster.topology import Machine, Topology
 from kactors.controllers.certificates.authority import SigningAuthority
 from kactors.interpreter import classes
 from kactors.node.claimed_volumes import VolumeStore
 from kactors.node.machine import MakeRuntime, NodeMachine, simulated
 from kactors.node.proxy.dataplane import Underlay
-
-if TYPE_CHECKING:
-    from kactors.cloud.state import CloudState
-    from kactors.cluster.fast_etcd.shared_store import SharedStore
+lazy from kactors.cloud.state import CloudState
+lazy from kactors.cluster.fast_etcd.shared_store import SharedStore
 
 
 @classes.frozen
@@ -232,7 +231,9 @@ class Blueprint:
         """The speed at which processes start and stop, from the knobs ``timing.*``."""
         return self.configured("timing", Timing)
 
-    def configured(self, component: str, config: type[ConfigT], **fixed: Any) -> ConfigT:
+    def configured[ConfigT: AttrsInstance](
+        self, component: str, config: type[ConfigT], **fixed: Any
+    ) -> ConfigT:
         """Return an instance of the class ``config``, with the knobs of ``component`` applied.
 
         ``fixed`` has the fields that the cluster sets itself, which are not available as knobs.

@@ -9,6 +9,8 @@ from kactors.cluster.errors import NotReady
 from kactors.cluster.observer import Observer
 from kactors.cluster.pod_query import PodQuery
 from kactors.transport.streams.sim.pod_links import PodLinks
+lazy from kactors.faults.network import Direction
+lazy from kactors.faults.pod_network import PodNetworkFault, PodPartition
 
 
 class PodNetworkFaults:
@@ -20,9 +22,6 @@ class PodNetworkFaults:
 
     def begin_fault(self, owner: str, fault: Any) -> None:
         """Apply a fault from now on."""
-        from kactors.faults.network import Direction
-        from kactors.faults.pod_network import PodNetworkFault, PodPartition
-
         assert isinstance(fault, PodNetworkFault), fault
         try:
             selected = self._select(PodQuery.parse(fault.pods))

@@ -24,6 +24,7 @@ import attrs
 from kactors.cluster.errors import InvalidTopology
 from kactors.interpreter import classes
 from kactors.node.capacity import DEFAULT_CAPACITY
+lazy from kactors.api.releases import DEFAULT_RELEASE, minor_of
 
 #: The maximum that etcd recommends.
 ETCD_MEMBERS_MAX: Final = 7
@@ -142,9 +143,6 @@ def _to_cloud_options(cloud: "CloudOptions | bool | None") -> CloudOptions | Non
 
 
 def _newest_release() -> str:
-    # The help of commands imports this module, and should not wait for the whole API.
-    from kactors.api.releases import DEFAULT_RELEASE
-
     return DEFAULT_RELEASE
 
 
@@ -304,8 +302,6 @@ class Topology:
     @property
     def minor(self) -> int:
         """The minor version of the Kubernetes release, such as 33 for 1.33."""
-        from kactors.api.releases import minor_of
-
         try:
             return minor_of(self.kubernetes)
         except ValueError as problem:

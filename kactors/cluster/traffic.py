@@ -21,7 +21,6 @@ from kactors.actors.supervision import above
 from kactors.api.names import is_ip
 from kactors.cluster.addresses import DNS_IP
 from kactors.interpreter import classes
-from kactors.node.dns.resolver import Dialer, ResolvConf
 from kactors.node.errors import (
     ConnectionRefused,
     ConnectionTimedOut,
@@ -29,14 +28,16 @@ from kactors.node.errors import (
     NoSuchName,
     ProbeErrored,
 )
-from kactors.node.ingress.controller import Fetch
-from kactors.node.machine import Life, NodeMachine
-from kactors.node.program_routes import NodeRouter
-from kactors.node.proxy.dataplane import Attempt, Connection, DataPlane, Underlay
 from kactors.runtime import Event, current_time, move_on_after, sleep
-from kactors.transport.streams import network_of
-from kactors.transport.streams.sim.network import SimStreamNetwork
 from kactors.wire import evolve
+lazy from kactors.node.dns.resolver import Dialer, ResolvConf
+lazy from kactors.node.ingress.controller import Fetch
+lazy from kactors.node.machine import Life, NodeMachine
+lazy from kactors.node.program_routes import NodeRouter
+lazy from kactors.node.proxy.dataplane import Attempt, Connection, DataPlane, Underlay
+lazy from kactors.node.runtime.port_probes import probe_port
+lazy from kactors.transport.streams import network_of
+lazy from kactors.transport.streams.sim.network import SimStreamNetwork
 
 
 @classes.frozen
@@ -177,7 +178,7 @@ class Call:
     pod: str = ""
     pod_uid: str = ""
     node: str = ""
-    attempt: Attempt | None = None
+    attempt: "Attempt | None" = None
 
 
 @classes.define
@@ -188,7 +189,7 @@ class Window:
     counts: dict[CallOutcome, int] = attrs.field(factory=dict)
 
 
-Behind = Callable[[Connection], bool]
+type Behind = Callable[[Connection], bool]
 """Tells whether the answering pod is really behind the called Service."""
 
 
@@ -486,8 +487,6 @@ class TrafficClient(Actor):
 
     async def _get(self, connection: Connection, target: TrafficTarget, ip: str) -> str:
         """Request the page from the pod that has answered; return the problem, if there is one."""
-        from kactors.node.runtime.port_probes import probe_port  # it imports the HTTP client
-
         headers = [
             {"name": "Host", "value": target.name},
             {"name": "User-Agent", "value": "kactors"},

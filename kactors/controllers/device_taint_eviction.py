@@ -25,12 +25,13 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field, replaced
 from kactors.api.placement import NO_EXECUTE, selects_device, tolerates
+from kactors.api.pods import used_claims
 from kactors.api.times import format_time, parse_time
 from kactors.client.events import NORMAL
 from kactors.client.indexer import Lister
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.pods import SECOND, node_of
-from kactors.controllers.resourceclaim import CLAIMS, used_claims
+from kactors.controllers.resourceclaim import CLAIMS
 from kactors.controllers.taint_eviction import add_condition_and_delete
 
 _BY_POOL: Final = "pool"

@@ -3,7 +3,6 @@
 Source: kubernetes pkg/controller/resourceclaim/controller.go.
 """
 
-from collections.abc import Iterator
 from typing import ClassVar, Final
 
 from kactors.api.errors import ApiError, NotFound
@@ -19,7 +18,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, deep_copy, field, replaced
-from kactors.api.pods import is_terminal
+from kactors.api.pods import claim_names, is_terminal, used_claims
 from kactors.client.errors import ClientError
 from kactors.client.events import WARNING
 from kactors.controllers.object_controller import ObjectController, OwnWrites
@@ -205,18 +204,3 @@ def _reserved_for(claim: Object, users: list[Object]) -> Object:
             name: part for name, part in status.items() if name not in {"reservedFor", "allocation"}
         }
     return replaced(claim, status, "status")
-
-
-def claim_names(pod: Object) -> Iterator[tuple[str, str]]:
-    """Yield the names of a pod's claims: in its spec, and that of the ResourceClaim."""
-    for status in field(pod, "status", "resourceClaimStatuses", default=()):
-        yield status["name"], status.get("resourceClaimName") or ""
-    for claim in field(pod, "spec", "resourceClaims", default=()):
-        if name := claim.get("resourceClaimName"):
-            yield claim["name"], name
-
-
-def used_claims(pod: Object) -> list[str]:
-    """Return the names of all ResourceClaims of a pod, including that for extended resources."""
-    extended = field(pod, "status", "extendedResourceClaimStatus", "resourceClaimName")
-    return [name for _, name in claim_names(pod) if name] + ([extended] if extended else [])

@@ -8,17 +8,16 @@ staging/src/k8s.io/apiserver/pkg/admission/plugin/policy/validating/typechecking
 """
 
 from itertools import product
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.api.meta import generation_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 from kactors.controllers.object_controller import ObjectController
-
-if TYPE_CHECKING:
-    from kactors.api.expressions.admission import Environment
-
+lazy from kactors.api.custom.rule_types import structures_of
+lazy from kactors.api.expressions.admission import Environment
+lazy from kactors.api.expressions.types import struct
 
 MOST_KINDS: Final = 10
 _FAULT: Final = "compilation failed: "
@@ -64,10 +63,6 @@ def expression_warnings(policy: Object) -> list[Object]:
 
 def _environment(policy: Object, kind: Resource) -> "Environment":
     """Return the variables of expressions for requests about a kind."""
-    from kactors.api.custom.rule_types import structures_of
-    from kactors.api.expressions.admission import Environment
-    from kactors.api.expressions.types import struct
-
     spec = policy["spec"]
     wanted = spec.get("paramKind") or {}
     environment = Environment.of(params=bool(wanted), variables=True)

@@ -15,31 +15,27 @@ Safety depends neither on clocks nor on the placement: an answer leaves only aft
 confirmed the version of the record from which it was computed. See ADR 49 and ADR 54.
 """
 
-from typing import TYPE_CHECKING
+from kactors.interpreter.exports import declare_exports
+lazy from kactors.entities.backup import BackupError as BackupError
+lazy from kactors.entities.client import EntityClient as EntityClient
+lazy from kactors.entities.client import EntityRef as EntityRef
+lazy from kactors.entities.entity import Entity as Entity
+lazy from kactors.entities.messages import BacklogFull as BacklogFull
+lazy from kactors.entities.messages import DeleteEntity as DeleteEntity
+lazy from kactors.entities.messages import EntityConfigError as EntityConfigError
+lazy from kactors.entities.messages import EntityDeleted as EntityDeleted
+lazy from kactors.entities.messages import EntityFailed as EntityFailed
+lazy from kactors.entities.messages import EventsMissed as EventsMissed
+lazy from kactors.entities.node import Node as Node
+lazy from kactors.entities.node import open_node as open_node
+lazy from kactors.entities.postgres import PostgresStore as PostgresStore
+lazy from kactors.entities.posts import Undelivered as Undelivered
+lazy from kactors.entities.region import deploy_entities as deploy_entities
+lazy from kactors.entities.store import EntityStore as EntityStore
+lazy from kactors.entities.store import ManagedStore as ManagedStore
+lazy from kactors.entities.store import Row as Row
+lazy from kactors.entities.subscription import Subscription as Subscription
+lazy from kactors.replication.errors import ClusterUnavailable as ClusterUnavailable
+lazy from kactors.replication.errors import OutcomeUnknown as OutcomeUnknown
 
-from kactors.interpreter.exports import export_on_demand
-
-if TYPE_CHECKING:
-    from kactors.entities.backup import BackupError as BackupError
-    from kactors.entities.client import EntityClient as EntityClient
-    from kactors.entities.client import EntityRef as EntityRef
-    from kactors.entities.entity import Entity as Entity
-    from kactors.entities.messages import BacklogFull as BacklogFull
-    from kactors.entities.messages import DeleteEntity as DeleteEntity
-    from kactors.entities.messages import EntityConfigError as EntityConfigError
-    from kactors.entities.messages import EntityDeleted as EntityDeleted
-    from kactors.entities.messages import EntityFailed as EntityFailed
-    from kactors.entities.messages import EventsMissed as EventsMissed
-    from kactors.entities.node import Node as Node
-    from kactors.entities.node import open_node as open_node
-    from kactors.entities.postgres import PostgresStore as PostgresStore
-    from kactors.entities.posts import Undelivered as Undelivered
-    from kactors.entities.region import deploy_entities as deploy_entities
-    from kactors.entities.store import EntityStore as EntityStore
-    from kactors.entities.store import ManagedStore as ManagedStore
-    from kactors.entities.store import Row as Row
-    from kactors.entities.subscription import Subscription as Subscription
-    from kactors.replication.errors import ClusterUnavailable as ClusterUnavailable
-    from kactors.replication.errors import OutcomeUnknown as OutcomeUnknown
-else:
-    export_on_demand(__name__)
+declare_exports(globals())

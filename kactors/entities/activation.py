@@ -30,7 +30,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError, text_of, travels
@@ -57,9 +57,7 @@ from kactors.replication.values import pack
 from kactors.runtime import current_time
 from kactors.transport.envelope import Address
 from kactors.wire import WireError, encode
-
-if TYPE_CHECKING:
-    from kactors.entities.region import Region
+lazy from kactors.entities.region import Region
 
 #: The longest delay of a reminder whose handler has failed because of a deadlock between entities.
 _CYCLE_PAUSE_MS: Final = 2000

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from functools import cached_property
 from itertools import count
-from typing import Final, TypeVar
+from typing import Final
 from weakref import WeakKeyDictionary
 
 from kactors.actors.actor import Actor
@@ -31,8 +31,6 @@ from kactors.runtime import Random, current_time, move_on_at, sleep
 from kactors.runtime.interface import AsyncFunction
 from kactors.transport.envelope import Address
 from kactors.wire import maker
-
-AnswerT = TypeVar("AnswerT")
 
 _PAUSE_SECONDS: Final = 0.05
 _PAUSE_SECONDS_MAX: Final = 0.2
@@ -137,7 +135,7 @@ class Caller:
                 del self._waiting[client, call.key]
         return outcome
 
-    async def repeat(
+    async def repeat[AnswerT](
         self,
         key: str,
         request: Callable[[int], Request[AnswerT]],
@@ -191,7 +189,7 @@ class Caller:
                 await self.views.refresh()
         call.pause = min(call.pause + _PAUSE_SECONDS, seconds_max)
 
-    async def _attempt(
+    async def _attempt[AnswerT](
         self, call: Call, actor: str, request: Request[AnswerT], seconds: float
     ) -> AnswerT:
         """Send a request to the entity's host, and wait for as long as that works on it.

@@ -20,7 +20,7 @@ then `EntityClient._call`, which waits for earlier sends and limits the requests
 from collections.abc import Iterable
 from functools import cached_property, partial
 from os import PathLike
-from typing import Any, Final, TypeVar, overload
+from typing import Any, Final, overload
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import NotAliveError
@@ -44,8 +44,7 @@ from kactors.replication.errors import ReplicaConfigError
 from kactors.replication.values import unpack
 from kactors.runtime import Semaphore, current_time, move_on_at
 from kactors.wire import encode
-
-ResultT = TypeVar("ResultT")
+lazy from kactors.entities.backup import back_up, restore
 
 #: The number of requests that a client has in flight; further ones wait for a free slot.
 _REQUESTS_MAX: Final = 1024
@@ -110,14 +109,10 @@ class EntityClient:
 
     async def backup(self, path: str | PathLike[str]) -> int:
         """Write all entities as they are at one instant to a file; return the number of rows."""
-        from kactors.entities.backup import back_up  # few programs need what it imports
-
         return await back_up(self._views, path, self._timeout)
 
     async def restore(self, path: str | PathLike[str]) -> int:
         """Fill an empty store from a backup of either store; return the number of rows."""
-        from kactors.entities.backup import restore
-
         return await restore(self._views, path, self._timeout)
 
     @cached_property
@@ -223,7 +218,7 @@ class EntityRef:
         return f"<entity {self.key}>"
 
     @overload
-    async def request(
+    async def request[ResultT](
         self, message: Request[ResultT], *, timeout: float | None = None
     ) -> ResultT: ...
 

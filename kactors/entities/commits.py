@@ -8,16 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.actors.pending_reply import Deferred, PendingReply
 from kactors.entities.messages import TryAgain
 from kactors.entities.record import NO_RECORD, Record
 from kactors.entities.store import Row
 from kactors.runtime import Waiter, waiter
-
-if TYPE_CHECKING:
-    from kactors.entities.region import Region
+lazy from kactors.entities.region import Region
 
 #: The turns of one commit must not push each other's receipts and events out of the record.
 _TURNS_MAX: Final = 128

@@ -9,7 +9,6 @@ from functools import partial
 from inspect import iscoroutinefunction, unwrap
 from types import SimpleNamespace
 from typing import (
-    TYPE_CHECKING,
     Any,
     ClassVar,
     Final,
@@ -33,9 +32,7 @@ from kactors.replication.values import pack
 from kactors.wire import REGISTRY, WireError, encode, tag_of
 from kactors.wire.errors import UnknownField
 from kactors.wire.records import record_of
-
-if TYPE_CHECKING:
-    from kactors.entities.client import EntityClient, EntityRef
+lazy from kactors.entities.client import EntityClient, EntityRef
 
 #: Code that does not know a stored field must not drop it with its next write.
 _STRICT: Final = REGISTRY.exact(strict=True)

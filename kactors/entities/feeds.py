@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections import deque
 from itertools import islice
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.actors.actor import Actor
 from kactors.actors.handlers import serves
@@ -13,9 +13,7 @@ from kactors.actors.mailbox import MailboxPolicy
 from kactors.entities.messages import Cursor, EventPage, ReadEvents, TryAgain
 from kactors.entities.record import Record
 from kactors.runtime import Waiter, sleep, waiter
-
-if TYPE_CHECKING:
-    from kactors.entities.region import Region
+lazy from kactors.entities.region import Region
 
 _CHECK_SECONDS: Final = 1.0
 _FEED_BYTES_MAX: Final = 2 << 20

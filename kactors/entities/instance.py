@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from math import inf
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.actors.errors import RequestCycleError, RequestError, leaves, text_of, travels
 from kactors.actors.handlers import HandlerKind, hook_of
@@ -24,11 +24,9 @@ from kactors.replication.values import pack
 from kactors.runtime import current_effective_deadline, fail_after
 from kactors.transport.envelope import Address
 from kactors.wire import WireError, decode
-
-if TYPE_CHECKING:
-    from kactors.actors.actor import Actor
-    from kactors.entities.commits import Commits
-    from kactors.entities.region import Region
+lazy from kactors.actors.actor import Actor
+lazy from kactors.entities.commits import Commits
+lazy from kactors.entities.region import Region
 
 #: A library may call `sys.exit` for bad input, or await a cancelled task. If that ended the host,
 #: the request would go on to end the next one.

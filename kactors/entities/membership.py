@@ -7,7 +7,7 @@ from collections.abc import Set
 from contextlib import suppress
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.actors.errors import GaveUpError, RequestError
 from kactors.actors.pending_reply import PendingReply
@@ -19,9 +19,7 @@ from kactors.replication.messages import ListMembers
 from kactors.runtime import Event, cancel_scope, move_on_after, sleep
 from kactors.transport.envelope import Address
 from kactors.wire import evolve
-
-if TYPE_CHECKING:
-    from kactors.entities.region import Region
+lazy from kactors.entities.region import Region
 
 #: All hosts must use the same interval, because the fastest one sets the pace of the rounds.
 _HEARTBEAT_SECONDS: Final = 1.0

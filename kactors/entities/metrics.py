@@ -6,17 +6,17 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator
 from itertools import accumulate
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from weakref import WeakKeyDictionary
+
+lazy from prometheus_client import Metric
+lazy from prometheus_client.core import CounterMetricFamily, HistogramMetricFamily
 
 from kactors.actors.errors import RequestError, travels
 from kactors.actors.system import System
 from kactors.entities.messages import EntityFailed
 from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
 from kactors.wire import tag_of
-
-if TYPE_CHECKING:
-    from prometheus_client import Metric
 
 _BOUNDS: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 _LABELS: Final = ("kind", "message", "outcome")
@@ -71,8 +71,6 @@ class Metrics:
 
     def collect(self) -> Iterator[Metric]:
         """Yield the families of metrics. It works on copies, so any thread may call it."""
-        from prometheus_client.core import CounterMetricFamily, HistogramMetricFamily
-
         requests = HistogramMetricFamily(
             "kactors_entity_request_seconds", "The requests of this host.", labels=_LABELS
         )

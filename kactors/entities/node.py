@@ -9,7 +9,10 @@ from contextlib import asynccontextmanager, nullcontext
 from datetime import UTC, datetime
 from os import PathLike
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+lazy from prometheus_client import Metric, generate_latest
+lazy from prometheus_client.core import GaugeMetricFamily
 
 from kactors.actors.live_world import LiveWorld
 from kactors.actors.observation import Observer
@@ -24,9 +27,6 @@ from kactors.runtime import cancelled_class, sleep
 from kactors.storage.live_disk import LiveDisk
 from kactors.transport.tcp import TcpTransport
 from kactors.transport.tls import TlsConfig, load_tls
-
-if TYPE_CHECKING:
-    from prometheus_client import Metric
 
 _POLL_SECONDS: Final = 0.005
 
@@ -67,14 +67,10 @@ class Node(EntityClient):
 
     def metrics(self) -> str:
         """Return the metrics of the host, in the text format of Prometheus."""
-        from prometheus_client import generate_latest
-
         return generate_latest(self).decode()
 
     def collect(self) -> Iterator[Metric]:
         """Yield the families of metrics of the host."""
-        from prometheus_client.core import GaugeMetricFamily
-
         yield from self._metrics.collect()
         yield GaugeMetricFamily("kactors_entity_ready", "1 if this host is ready.", self.is_ready)
         waiting: Counter[str] = Counter()

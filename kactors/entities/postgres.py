@@ -117,7 +117,7 @@ class PostgresStore(AsyncioUser):
 
     def __init__(self, dsn: str, table: str = "kactors_entities") -> None:
         try:
-            import asyncpg
+            import asyncpg  # noqa: PLC0415 - it is optional, so `preload` must not meet it
 
             asyncio.get_running_loop()
         except ImportError as error:

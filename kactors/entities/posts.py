@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
@@ -25,10 +25,8 @@ from kactors.replication.errors import ClusterUnavailable
 from kactors.replication.values import unpack
 from kactors.runtime import Semaphore, sleep
 from kactors.wire import decode, message
-
-if TYPE_CHECKING:
-    from kactors.entities.calls import Caller
-    from kactors.entities.region import Region
+lazy from kactors.entities.calls import Caller
+lazy from kactors.entities.region import Region
 
 HANDLER_SECONDS: Final = 30
 """The time for the handler of a post or a reminder, for which no caller sets one."""

@@ -60,6 +60,7 @@ from kactors.replication.config import ReplicaConfig, host_names
 from kactors.replication.errors import ClusterUnavailable
 from kactors.runtime import current_time, fail_after, sleep
 from kactors.transport.envelope import Address
+lazy from kactors.replication.replica import Replica
 
 #: The interval between two polls for due work, and between two searches for idle entities.
 _POLL_SECONDS: Final = 1.0
@@ -116,8 +117,6 @@ def deploy_entities(
         raise EntityConfigError("store must return the store: pass `lambda: ...`")
     hosts = host_names(members)
     if host.name in hosts and not host.has_actor(GROUP):
-        from kactors.replication.replica import Replica  # other hosts need not load Raft
-
         host.deploy(partial(Replica, EntityTables, hosts, replicas), GROUP)
     region = partial(Region, by_name, hosts, idle_seconds, active_max, address, factory=store)
     host.deploy(region, REGION)

@@ -4,7 +4,7 @@ from asyncio import CancelledError
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from math import inf
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError, text_of
@@ -36,8 +36,6 @@ from kactors.runtime import (
     sleep,
 )
 from kactors.wire import message, remote_error
-
-ResultT = TypeVar("ResultT")
 
 _PAUSE_SECONDS: Final = 0.2
 #: A short page of ids still passes over tombstones in steps of this many rows.
@@ -158,11 +156,11 @@ class StoreHosts:
         self._timeout = timeout
         self._untried: list[str] = []
 
-    async def request(self, request: Request[ResultT]) -> ResultT:
+    async def request[ResultT](self, request: Request[ResultT]) -> ResultT:
         """Return the answer to a request that may be repeated; see `call`."""
         return await self.call(lambda access, seconds: access.request(request, timeout=seconds))
 
-    async def call(self, attempt: Callable[[Ref, float], Awaitable[ResultT]]) -> ResultT:
+    async def call[ResultT](self, attempt: Callable[[Ref, float], Awaitable[ResultT]]) -> ResultT:
         """Repeat an attempt, which gets a `StoreAccess` and the seconds to wait for an answer.
 
         Raises:

@@ -5,8 +5,6 @@ a component's reaction. Everything that a printed plan mentions can be imported 
 ``eval(repr(plan), vars(kactors.faults)) == plan``.
 """
 
-from typing import TYPE_CHECKING
-
 from kactors.errors import UntestedWarning as UntestedWarning
 from kactors.faults.errors import FaultError as FaultError
 from kactors.faults.errors import InvalidFaultError as InvalidFaultError
@@ -51,51 +49,49 @@ from kactors.faults.when import Start as Start
 from kactors.faults.when import Trigger as Trigger
 from kactors.faults.when import Until as Until
 from kactors.faults.when import When as When
-from kactors.interpreter.exports import export_on_demand
+from kactors.interpreter.exports import declare_exports
 from kactors.transport.latency import Bimodal as Bimodal
 from kactors.transport.latency import Constant as Constant
 from kactors.transport.latency import Exponential as Exponential
 from kactors.transport.latency import LogNormal as LogNormal
 from kactors.transport.latency import Uniform as Uniform
+lazy from kactors.faults.disk import BitRot as BitRot
+lazy from kactors.faults.disk import DiskFull as DiskFull
+lazy from kactors.faults.disk import DiskReadError as DiskReadError
+lazy from kactors.faults.disk import DiskSyncError as DiskSyncError
+lazy from kactors.faults.disk import DiskWriteError as DiskWriteError
+lazy from kactors.faults.disk import LoseDisk as LoseDisk
+lazy from kactors.faults.disk import LostWrite as LostWrite
+lazy from kactors.faults.disk import MisdirectedWrite as MisdirectedWrite
+lazy from kactors.faults.disk import SlowDisk as SlowDisk
+lazy from kactors.faults.disk import StalledDisk as StalledDisk
+lazy from kactors.faults.disk import TornWrite as TornWrite
+lazy from kactors.faults.message import Drop as Drop
+lazy from kactors.faults.message import Hold as Hold
+lazy from kactors.faults.network import Bridge as Bridge
+lazy from kactors.faults.network import Clog as Clog
+lazy from kactors.faults.network import Cut as Cut
+lazy from kactors.faults.network import Delay as Delay
+lazy from kactors.faults.network import Direction as Direction
+lazy from kactors.faults.network import Duplicate as Duplicate
+lazy from kactors.faults.network import Isolate as Isolate
+lazy from kactors.faults.network import Loss as Loss
+lazy from kactors.faults.network import Partition as Partition
+lazy from kactors.faults.network import Reorder as Reorder
+lazy from kactors.faults.network import Reset as Reset
+lazy from kactors.faults.network import Ring as Ring
+lazy from kactors.faults.network import Throttle as Throttle
+lazy from kactors.faults.pod_network import PodCorrupt as PodCorrupt
+lazy from kactors.faults.pod_network import PodDelay as PodDelay
+lazy from kactors.faults.pod_network import PodDuplicate as PodDuplicate
+lazy from kactors.faults.pod_network import PodLoss as PodLoss
+lazy from kactors.faults.pod_network import PodPartition as PodPartition
+lazy from kactors.faults.pod_network import PodReorder as PodReorder
+lazy from kactors.faults.pod_network import PodThrottle as PodThrottle
+lazy from kactors.faults.text import FAULTS as FAULTS
+lazy from kactors.faults.text import from_json as from_json
+lazy from kactors.faults.text import from_yaml as from_yaml
+lazy from kactors.faults.text import to_json as to_json
+lazy from kactors.faults.text import to_yaml as to_yaml
 
-if TYPE_CHECKING:
-    from kactors.faults.disk import BitRot as BitRot
-    from kactors.faults.disk import DiskFull as DiskFull
-    from kactors.faults.disk import DiskReadError as DiskReadError
-    from kactors.faults.disk import DiskSyncError as DiskSyncError
-    from kactors.faults.disk import DiskWriteError as DiskWriteError
-    from kactors.faults.disk import LoseDisk as LoseDisk
-    from kactors.faults.disk import LostWrite as LostWrite
-    from kactors.faults.disk import MisdirectedWrite as MisdirectedWrite
-    from kactors.faults.disk import SlowDisk as SlowDisk
-    from kactors.faults.disk import StalledDisk as StalledDisk
-    from kactors.faults.disk import TornWrite as TornWrite
-    from kactors.faults.message import Drop as Drop
-    from kactors.faults.message import Hold as Hold
-    from kactors.faults.network import Bridge as Bridge
-    from kactors.faults.network import Clog as Clog
-    from kactors.faults.network import Cut as Cut
-    from kactors.faults.network import Delay as Delay
-    from kactors.faults.network import Direction as Direction
-    from kactors.faults.network import Duplicate as Duplicate
-    from kactors.faults.network import Isolate as Isolate
-    from kactors.faults.network import Loss as Loss
-    from kactors.faults.network import Partition as Partition
-    from kactors.faults.network import Reorder as Reorder
-    from kactors.faults.network import Reset as Reset
-    from kactors.faults.network import Ring as Ring
-    from kactors.faults.network import Throttle as Throttle
-    from kactors.faults.pod_network import PodCorrupt as PodCorrupt
-    from kactors.faults.pod_network import PodDelay as PodDelay
-    from kactors.faults.pod_network import PodDuplicate as PodDuplicate
-    from kactors.faults.pod_network import PodLoss as PodLoss
-    from kactors.faults.pod_network import PodPartition as PodPartition
-    from kactors.faults.pod_network import PodReorder as PodReorder
-    from kactors.faults.pod_network import PodThrottle as PodThrottle
-    from kactors.faults.text import FAULTS as FAULTS
-    from kactors.faults.text import from_json as from_json
-    from kactors.faults.text import from_yaml as from_yaml
-    from kactors.faults.text import to_json as to_json
-    from kactors.faults.text import to_yaml as to_yaml
-else:
-    export_on_demand(__name__, in_vars=True)
+declare_exports(globals())

@@ -6,7 +6,7 @@ it: its fields, its effect on a world, and whether it is possible in a live clus
 
 from collections import Counter
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, Any, ClassVar, Protocol, Self
+from typing import Any, ClassVar, Protocol, Self
 
 import attrs
 
@@ -20,12 +20,11 @@ from kactors.storage.disk_faults import DiskFaults
 from kactors.transport.envelope import Address
 from kactors.transport.hooks import MessageHooks
 from kactors.transport.link import LinkRules
-
-if TYPE_CHECKING:
-    from kactors.actors import LiveWorld, World
-    from kactors.faults.injector import Injector
-    from kactors.faults.points import Points
-
+lazy from kactors.actors.live_world import LiveWorld
+lazy from kactors.actors.world import World
+lazy from kactors.faults.injector import Injector
+lazy from kactors.faults.plan import FaultPlan
+lazy from kactors.faults.points import Points
 
 # -- the world, as faults see it -----------------------------------------------------------------
 
@@ -210,7 +209,7 @@ class Effect[FaultT: "Fault"]:
         return self._felt
 
 
-_NO_CHANGE = object()
+_NO_CHANGE = sentinel("_NO_CHANGE")
 
 
 class Overlap[T, B]:
@@ -388,8 +387,6 @@ class Fault:
 
     def injected_into(self, world: "World | LiveWorld") -> "Injector":
         """Inject the fault into a world; see `World.inject`."""
-        from kactors.faults.plan import FaultPlan
-
         return FaultPlan((self,)).injected_into(world)
 
     def resolved(self, resolve: Callable[[str], str]) -> Self:

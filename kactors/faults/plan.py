@@ -18,21 +18,20 @@ to find the few faults that cause it. `FaultPlan.without`, `FaultPlan.replaced`,
 from collections.abc import Iterable, Iterator
 from difflib import get_close_matches
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import attrs
 
-from kactors.actors.world import World
 from kactors.actors.world_host import zones_of
 from kactors.faults.errors import InvalidFaultError, UnknownHostError
 from kactors.faults.fault import SYMBOL, Fault
 from kactors.faults.when import ActorDied, ActorStarted, At, For, Messages, Point, matches
 from kactors.faults.zones import Zones, with_own_names, without_zones
 from kactors.interpreter import classes
-
-if TYPE_CHECKING:
-    from kactors.actors.live_world import LiveWorld
-    from kactors.faults.injector import Injector
+lazy from kactors.actors.live_world import LiveWorld
+lazy from kactors.actors.world import World
+lazy from kactors.faults.injector import Injector
+lazy from kactors.faults.worlds import LiveTarget, SimTarget
 
 #: The sort position of a fault that starts on a trigger, whose time is not known in advance.
 _AFTER_ALL_TIMES_NS = 1 << 62
@@ -97,10 +96,6 @@ class FaultPlan:
         Raises:
             UnknownHostError: the world has no host or role that is named.
         """
-        # Imported here, because the injector imports this module.
-        from kactors.faults.injector import Injector
-        from kactors.faults.worlds import LiveTarget, SimTarget
-
         zones = zones_of(world.hosts)
         plan = self
         if isinstance(world, World):

@@ -8,19 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kactors.programs.current import current
 from kactors.storage.disk_faults import DiskOperation
 from kactors.storage.sim_disk import SimDisk
 from kactors.transport.envelope import Envelope
 from kactors.transport.hooks import Verdict
-
-if TYPE_CHECKING:
-    from kactors.actors.world import World
-    from kactors.actors.world_host import WorldHost
-    from kactors.transport.streams.sim.endpoint import Endpoint
-    from kactors.transport.streams.sim.tcp_stack import TcpStack
+lazy from kactors.actors.world import World
+lazy from kactors.actors.world_host import WorldHost
+lazy from kactors.transport.streams.sim.endpoint import Endpoint
+lazy from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 _OF_DISKS: Final = {
     DiskOperation.CREATE: "write",

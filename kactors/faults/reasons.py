@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping, Sequence
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
@@ -21,10 +21,9 @@ from kactors.faults.services import (
 )
 from kactors.faults.when import At, Until
 from kactors.wire import registered
-
-if TYPE_CHECKING:
-    from kactors.faults.injector import WithoutEffect
-    from kactors.faults.message import Drop
+lazy from kactors.faults.injector import WithoutEffect
+lazy from kactors.faults.message import Drop, Hold
+lazy from kactors.faults.network import Reset
 
 _CHECK_OR_PROLONG: Final = "check its target, or let it last longer"
 
@@ -43,8 +42,6 @@ def worth_a_warning(
     Args:
         faults: all faults, with and without an effect.
     """
-    from kactors.faults.message import Drop
-
     without_effect = [entry.fault for entry in missed]
     drops = [fault for fault in faults if isinstance(fault, Drop) and fault not in without_effect]
     return [
@@ -61,8 +58,6 @@ def _is_part_of(fault: Fault, effective: "Sequence[Drop]") -> bool:
     node sends nothing to etcd, but its certificate was tested. Likewise, a cut between components
     has a fault for each direction, and there are no answers if all requests are lost.
     """
-    from kactors.faults.message import Drop
-
     if not isinstance(fault, Drop):
         return False
     tag, source, target = fault.messages.tag, fault.messages.source, fault.messages.target
@@ -140,9 +135,6 @@ def why_not_started(missed: "WithoutEffect", hosts: Mapping[str, WorldHost]) -> 
 
 def why_no_effect(fault: Fault) -> str:
     """Return why a fault that has started had no effect, to follow the words "It began, but"."""
-    from kactors.faults.message import Drop, Hold
-    from kactors.faults.network import Reset
-
     match fault:
         case Drop() | Hold():
             return "no message matched it; check its pattern, or let it last longer"

@@ -20,7 +20,7 @@ import sys
 import warnings
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kactors.errors import UntestedWarning
 from kactors.evidence.notice import Notice
@@ -28,10 +28,8 @@ from kactors.faults.fault import Fault
 from kactors.faults.host import ClockDrift, ClockJump
 from kactors.faults.reasons import fault_name, why_missed, worth_a_warning
 from kactors.faults.when import Point, ProbeHit
-
-if TYPE_CHECKING:
-    from kactors.faults.injector import Injector
-    from kactors.faults.worlds import WorldTarget
+lazy from kactors.faults.injector import Injector
+lazy from kactors.faults.worlds import WorldTarget
 
 #: The modules that pass a user's call on to an injector.
 _BETWEEN: Final = ("kactors.faults.", "kactors.actors.world", "kactors.actors.live_world")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import operator
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgpack
 
@@ -31,9 +31,8 @@ from kactors.faults.when import (
 )
 from kactors.transport.envelope import Address, Envelope
 from kactors.transport.hooks import Verdict
-
-if TYPE_CHECKING:
-    from kactors.faults.points import Operation, Points
+lazy from kactors.faults.points import Operation, Points
+lazy from kactors.programs.current import current
 
 
 class AwaitedTrigger:
@@ -127,8 +126,6 @@ class TriggerWatcher:
         """
         if not isinstance(trigger, ProbeHit) or (probes := self._target.probes) is None:
             return False
-        from kactors.programs.current import current  # most runs have no programs
-
         if (thread := current.thread) and not (thread.ended or thread.process.dead):
             probes.after_hit = thread.hold_process
         return thread is not None

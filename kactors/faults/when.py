@@ -196,7 +196,7 @@ def has_fields(message: object, fields: tuple[tuple[str, FieldValue], ...]) -> b
     return all(_field_equals(_read_field_path(message, name), wanted) for name, wanted in fields)
 
 
-_NOTHING = object()
+_NOTHING = sentinel("_NOTHING")
 
 
 def _read_field_path(message: object, name: str) -> object:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.actors.errors import NotRunningError
 from kactors.actors.shutdown import SHUTDOWN_SECONDS, shut_down
@@ -24,11 +24,10 @@ from kactors.transport.envelope import Address, Envelope, Kind
 from kactors.transport.hooks import MessageHooks
 from kactors.transport.link import LinkRules
 from kactors.wire import encode
-
-if TYPE_CHECKING:
-    from kactors.actors.cell import Cell
-    from kactors.actors.live_world import LiveWorld
-    from kactors.faults.points import Points
+lazy from kactors.actors.cell import Cell
+lazy from kactors.actors.live_world import LiveWorld
+lazy from kactors.faults.network import Reset
+lazy from kactors.faults.points import Points
 
 #: The time for the requests in flight of each process that a reboot stops.
 _DRAIN_SECONDS: Final = 1.0
@@ -241,8 +240,6 @@ class SimTarget(WorldTarget):
 
     def points(self) -> Points:
         """Return the source of the trigger `Point`."""
-        from kactors.faults.points import Points  # most runs have no such trigger
-
         return Points.of(self._world)
 
     def shut_down(self, host: str, limit_ns: int, is_down: Callable[[], None]) -> bool:
@@ -338,8 +335,6 @@ class RealSockets:
 
     def check_fault(self, fault: Any) -> None:
         """Raise `UnsupportedFaultError` for `Reset` and `Point`, before any fault has begun."""
-        from kactors.faults.network import Reset
-
         if isinstance(fault, Reset):
             self.reset((), ())
         if any(isinstance(part, Point) for part in fault.triggers()):

@@ -13,6 +13,7 @@ from kactors.faults.errors import InvalidFaultError
 from kactors.faults.fault import Fault
 from kactors.faults.when import ActorDied, ActorStarted, Messages, Point, When
 from kactors.transport.link import ANY
+lazy from kactors.faults.network import Direction, Isolate, LinkFault, Partition, Reset
 
 #: The hosts of each zone.
 Zones: TypeAlias = Mapping[str, Sequence[str]]
@@ -42,8 +43,6 @@ def without_zones(fault: Fault, zones: Zones) -> tuple[Fault, ...]:
         return (fault,)
     if empty := [name for name in named if name in zones and not zones[name]]:
         raise InvalidFaultError(f"{fault!r}: zone {empty[0]!r} has no hosts: give more nodes")
-    from kactors.faults.network import Direction, Isolate, LinkFault, Partition, Reset
-
     if isinstance(fault, Isolate):
         inside, outside = tuple(zones[fault.host]), _other_zones(fault, (fault.host,), zones)
         groups = (outside, inside) if fault.direction is Direction.IN else (inside, outside)

@@ -37,6 +37,7 @@ from kactors.forks.stack_probe import OnUnfinished, StackProbe
 from kactors.interpreter.preloading import preload
 from kactors.system import platforms
 from kactors.system.signals import uninterrupted
+lazy from kactors.runtime.frames import is_users
 
 Progress = Callable[[str], bool]
 """A callback that shows the present activity, and returns True if the work must stop."""
@@ -263,8 +264,6 @@ def users_lines(problem: BaseException) -> list[tuple[str, int]]:
     The user's code is all that does not belong to kactors, Python or an installed package. For an
     exception from a fork, the lines that it has passed there are included.
     """
-    from kactors.runtime.frames import is_users  # --help must not load the runtime
-
     calls = traceback.walk_tb(problem.__traceback__)
     lines = [(frame.f_code.co_filename, line) for frame, line in calls if is_users(frame)]
     # Generated code, such as the methods of a dataclass, has no file to look at.

@@ -4,18 +4,11 @@
 See docs/reference/images.md.
 """
 
-from typing import TYPE_CHECKING
-
 from kactors.images.errors import ImageError as ImageError
-from kactors.interpreter.exports import export_on_demand
-
-if TYPE_CHECKING:
-    from kactors.images.image import Image as Image
-    from kactors.images.image import Images as Images
-    from kactors.images.loading import ImageSource as ImageSource
-    from kactors.images.loading import load_images as load_images
-    from kactors.images.stand_ins import HttpCall as HttpCall
-    from kactors.images.stand_ins import StandIn as StandIn
-    from kactors.images.writing import write_archive as write_archive
-else:
-    export_on_demand(__name__)
+lazy from kactors.images.image import Image as Image
+lazy from kactors.images.image import Images as Images
+lazy from kactors.images.loading import ImageSource as ImageSource
+lazy from kactors.images.loading import load_images as load_images
+lazy from kactors.images.stand_ins import HttpCall as HttpCall
+lazy from kactors.images.stand_ins import StandIn as StandIn
+lazy from kactors.images.writing import write_archive as write_archive

@@ -20,6 +20,8 @@ from kactors.images.archives import Archive, PackedImage
 from kactors.images.errors import ImageError
 from kactors.images.image import Image
 from kactors.images.layers import Unpacker, uncompressed
+lazy from kactors.programs.native.compiler import NativeUnavailable
+lazy from kactors.programs.native.keeper import as_root, keeper
 
 Progress: TypeAlias = Callable[[str], None]
 
@@ -107,10 +109,6 @@ def _cause(problem: Exception) -> str:
 
 def _has_all_users() -> bool:
     """Return whether files can be given to other users: by root, or within ``/etc/subuid``."""
-    # Every cluster imports this package for the names of images, and few run programs.
-    from kactors.programs.native.compiler import NativeUnavailable
-    from kactors.programs.native.keeper import keeper
-
     with suppress(NativeUnavailable):
         return not os.getuid() or keeper().has_all_users
     return False
@@ -121,8 +119,6 @@ def _with_all_users(function: Callable[[], None]) -> None:
     if not os.getuid() or not _has_all_users():
         function()
         return
-    from kactors.programs.native.keeper import as_root  # as above
-
     try:
         as_root(function)
     except OSError as problem:  # it has run in another process, which passes on only a text

@@ -1,4 +1,4 @@
-"""Imports in advance what a single run imports only when it needs it.
+"""Resolves in advance the lazy imports that a single run resolves only when it needs them.
 
 That is necessary before a process forks, or each copy would import the modules again; before
 users' code runs, whose clocks, files and search path an import must not meet; and where real time
@@ -10,60 +10,54 @@ import sys
 from collections.abc import Iterable
 from contextlib import suppress
 from importlib import import_module
+from types import LazyImportType, ModuleType
 from typing import Final
 
 #: Not only this environment's: a `.pth` file may add others.
 _INSTALLED: Final = re.compile(r"[/\\](site|dist)-packages[/\\]")
-#: For a module, those that it and its parts import on demand.
-_ON_DEMAND: Final = {
-    "scenario": """
-        scenario.campaigns.branches scenario.campaigns.futures scenario.load.clients
-        scenario.oracles.busy_loops scenario.report.page scenario.storms.fault_patterns
-        scenario.storms.member_faults scenario.storms.outages scenario.storms.selection
-        scenario.charts.rendering api.manifest_folders cluster.http_front
-    """,
-    "cluster.plan": """
-        cluster.cloud cluster.fast_etcd.member images.loading images.writing
-    """,
-    "apiserver.server": """
-        api.custom.definition api.custom.definition_status apiserver.admission.authorizer
-        apiserver.audit.outputs apiserver.audit.webhook apiserver.converter
-        apiserver.flow_control.defaults apiserver.flow_control.priority_level
-        apiserver.handlers.apply apiserver.handlers.versions
-    """,
-    "scheduler.core": """
-        scheduler.composite_cycle scheduler.devices.allocator scheduler.plugins.gang_scheduling
-        scheduler.vector.algorithm
-    """,
-    "node.kubelet": """
-        node.pod_certificates node.runtime.shell node.runtime.web_commands transport.http.server
-    """,
-    "api.kinds": """
-        api.cron_schedule api.custom.rules api.custom.validation
-        api.kinds.admission_registration api.kinds.batch api.kinds.extensions
-        api.kinds.flow_control api.kinds.networking api.kinds.resource_claims
-        api.kinds.runtime_class api.kinds.storage_migration
-    """,
-    "actors": "actors.world",
-    "checking": "checking.history checking.linearizability",
-    "entities": "replication.replica",
-    "faults": "faults.text",
-    "testing.sweeps": "faults.injector",
-}
-
-
-def modules_on_demand() -> list[str]:
-    """Return what the loaded parts of kactors import on demand, whether it is loaded or not."""
-    rows = (names for user, names in _ON_DEMAND.items() if f"kactors.{user}" in sys.modules)
-    libraries = ["jwt"] if "kactors.apiserver.server" in sys.modules else []
-    return [f"kactors.{name}" for names in rows for name in names.split()] + libraries
+#: These only choose what to run, so their lazy imports lead to all the rest of kactors.
+_FRONTS: Final = ("kactors.cli.", "kactors.pytest_plugin.")
+#: The live world and the hosts of programs. Most simulations need neither, and the others load
+#: them before users' code runs.
+_OTHER_WORLDS: Final = (
+    "asyncio",
+    "prometheus_client",
+    "trio",
+    "kactors.actors.live_world",
+    "kactors.bench.meters.live",
+    "kactors.cluster.control_plane_programs",
+    "kactors.etcd.grpc",
+    "kactors.node.runtime.programs",
+    "kactors.programs",
+    "kactors.runtime.aio",
+    "kactors.runtime.live",
+    "kactors.testing.raft.hosted",
+    "kactors.transport.streams.live",
+)
+_preloaded: Final[set[str]] = set()
 
 
 def preload() -> None:
     """Import all that the loaded parts of kactors may need later."""
-    while missing := [name for name in modules_on_demand() if name not in sys.modules]:
-        for name in missing:
-            import_module(name)
+    while new := sys.modules.keys() - _preloaded:
+        for name in sorted(new):
+            if name.startswith("kactors.") and not name.startswith(_FRONTS):
+                _resolve_imports(sys.modules[name])
+            _preloaded.add(name)
+
+
+def _resolve_imports(module: ModuleType) -> None:
+    """Resolve the lazy imports of a module, except those of other worlds."""
+    if module.__name__ == module.__package__:  # a package only offers its names to others
+        return
+    for variable, value in list(vars(module).items()):
+        if type(value) is LazyImportType and not _target(value).startswith(_OTHER_WORLDS):
+            getattr(module, variable)
+
+
+def _target(lazy_import: LazyImportType) -> str:
+    """Return the dotted name that a lazy import stands for, which only its `repr` shows."""
+    return repr(lazy_import).split("'")[1]
 
 
 def installed_modules(before: Iterable[str]) -> tuple[str, ...]:

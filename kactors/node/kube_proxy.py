@@ -20,7 +20,7 @@ from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformer, S
 from kactors.client.rest import Client
 from kactors.interpreter import classes
 from kactors.node.machine import Life, NodeMachine
-from kactors.node.proxy.endpoint import service_key_of, slices_of_family
+from kactors.node.proxy.endpoint import PROXIED, service_key_of, slices_of_family
 from kactors.node.proxy.health_checks import CheckProxy, ProxyHealth
 from kactors.node.proxy.table import ServiceRule, ServiceTable, service_ports
 from kactors.runtime import current_time
@@ -29,8 +29,6 @@ Handler = Callable[[Object], None]
 
 
 ZONE_LABEL: Final = "topology.kubernetes.io/zone"
-PROXIED: Final = "!service.kubernetes.io/headless,!service.kubernetes.io/service-proxy-name"
-"""Selects the Services that have rules: not the headless ones, nor those of another proxy."""
 
 #: The time in which ``iptables-restore`` writes the rules of a few Services.
 _SYNC: Final = Duration(0.04, 0.4)

@@ -8,7 +8,7 @@ they are one function call, because the segments of the connection cross the lin
 from collections.abc import Callable, Iterable
 from functools import cached_property
 from itertools import chain
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kactors.api.objects import Object
 from kactors.api.service_addresses import canonical_ip, family_of
@@ -22,9 +22,7 @@ from kactors.runtime import Host, Random
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.streams.sim.routes import Route
 from kactors.transport.streams.sim.tcp_stack import TcpStack
-
-if TYPE_CHECKING:
-    from kactors.node.dns.for_programs import NameServers
+lazy from kactors.node.dns.for_programs import ForwardingServer, NameServers, StoredNames
 
 _DNS_PORT: Final = 53
 
@@ -91,8 +89,6 @@ class NodeRouter:
 
     @cached_property
     def _build_name_servers(self) -> "NameServers":
-        from kactors.node.dns.for_programs import NameServers  # few clusters have programs
-
         runtime, network = self._life.runtime, self._stack.network
         return NameServers(runtime, network, self._routing_random, self._name_servers)
 
@@ -270,8 +266,6 @@ class Gateway:
 
     def lookup(self, source: TcpStack, name: str) -> list[str]:
         """See `Router.lookup`."""
-        from kactors.node.dns.for_programs import ForwardingServer, StoredNames
-
         if self._stored is not None:
             server = ForwardingServer(StoredNames(self._stored), source.network, self._random)
             return server.lookup(name)

@@ -32,6 +32,7 @@ from kactors.node.runtime.log import ContainerLog, Line
 from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.runtime import Clock, Event, Waiter, move_on_after, sleep, waiter
 from kactors.runtime.clock import NANOSECONDS
+lazy from kactors.node.runtime.shell import CommandNotFound
 
 #: Input is served beside the request that begins its session, and may be first by some turns.
 _ARRIVAL_SECONDS: Final = 1.0
@@ -225,8 +226,6 @@ class ContainerStreams:
 
     async def execute(self, asked: Execute, out: StreamWriter[Output]) -> None:
         """Run a command in a container."""
-        from kactors.node.runtime.shell import CommandNotFound
-
         located = self._container(asked.pod_uid, asked.container)
         if located is None or not located[1].running:
             await out.send(Output(problem=f"container not found ({asked.container!r})"))

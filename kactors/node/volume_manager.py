@@ -10,7 +10,7 @@ pkg/kubelet/token/token_manager.go.
 
 from collections.abc import Callable, Mapping
 from math import inf
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.api.errors import ApiError, NotFound
 from kactors.api.meta import name_of, namespace_of, uid_of
@@ -35,10 +35,7 @@ from kactors.node.runtime.cri import VolumeDir
 from kactors.runtime import Clock, current_time, move_on_after
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import Random
-
-if TYPE_CHECKING:
-    from kactors.node.pod_certificates import PodCertificates
-
+lazy from kactors.node.pod_certificates import PodCertificates, trust_bundle_files
 
 _CACHE_MAX: Final = 4096
 _DAY_NS: Final = 86_400 * NANOSECONDS
@@ -146,8 +143,6 @@ class VolumeManager:
     async def _certificate_files(
         self, pod: Object, volume: str, source: Object
     ) -> dict[str, bytes]:
-        from kactors.node.pod_certificates import PodCertificates, trust_bundle_files
-
         if "clusterTrustBundle" in source:
             return await trust_bundle_files(self._client, source["clusterTrustBundle"])
         if self._certificates is None:

@@ -8,9 +8,7 @@ their findings. `command` serves ``kactors perturb``, and `scripted` serves the 
 Source: Sieve (OSDI 2022), which tests controllers by perturbing their view of the cluster's state.
 """
 
-from typing import TYPE_CHECKING
-
-from kactors.interpreter.exports import export_on_demand
+from kactors.interpreter.exports import declare_exports
 from kactors.operators.campaign import Workload as Workload
 from kactors.operators.campaign import perturb as perturb
 from kactors.operators.faults.plans import PATTERNS as PATTERNS
@@ -23,8 +21,4 @@ from kactors.operators.runs.snapshots import Mentioned as Mentioned
 from kactors.operators.runs.snapshots import MoreThan as MoreThan
 from kactors.operators.runs.snapshots import Settled as Settled
 
-if TYPE_CHECKING:
-    from kactors.operators.services import S3 as S3
-    from kactors.operators.services import Redis as Redis
-else:
-    export_on_demand(__name__)
+declare_exports(globals())

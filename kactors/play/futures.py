@@ -16,9 +16,9 @@ from kactors.api.errors import Expired
 from kactors.apiserver.http.config import HttpFrontConfig
 from kactors.apiserver.http.front import HttpFront
 from kactors.apiserver.http.writing import refusal
-from kactors.cluster.addresses import APISERVER
+from kactors.cluster.addresses import ADMIN_HOST, APISERVER
 from kactors.cluster.http_front import HTTP_FRONT
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.etcd.errors import EtcdError
 from kactors.etcd.messages.maintenance import AdvanceRevision
 from kactors.etcd.server.member_base import MemberBase

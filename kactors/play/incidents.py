@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import secrets  # noqa: TID251 - live-only module: which incident it is must be a surprise
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
@@ -20,10 +20,8 @@ from kactors.scenario.runner.view import View
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.steps import Apply, Cordon, Drain, Patch, Scale, SetImage, Step
 from kactors.scenario.workload import deployment, disruption_budget, service
-
-if TYPE_CHECKING:
-    from kactors.play.opening import Opening
-    from kactors.play.played_cluster import PlayedCluster
+lazy from kactors.play.opening import Opening
+lazy from kactors.play.played_cluster import PlayedCluster
 
 _NODES: Final = tuple(f"n{number}" for number in range(1, 7))
 _BREAKS_S: Final = 5.0
@@ -237,8 +235,6 @@ def incident_numbered(number: str) -> Incident:
 
 def rehearsal(number: str) -> Opening:
     """Return the cluster of an incident, with its fault. Raises: as `incident_numbered`."""
-    from kactors.play.opening import Opening
-
     incident = incident_numbered(number)
     return Opening(_healthy_cluster(), incident=incident, notes=(incident.symptom,))
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
@@ -21,9 +21,7 @@ from kactors.scenario.storms.storm import Storm
 from kactors.scenario.workload import deployment, service
 from kactors.scenario.yaml_format import is_scenario_file
 from kactors.whatif.stand_ins import stand_ins_of
-
-if TYPE_CHECKING:
-    from kactors.play.incidents import Incident
+lazy from kactors.play.incidents import Incident
 
 _COME_UP_S: Final = 900.0
 #: The suffixes of dumps, as opposed to scenarios.

@@ -8,7 +8,8 @@ from typing import Final, Literal
 import attrs
 
 from kactors.apiserver.server import ApiServer
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.addresses import ADMIN_HOST
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.etcd.server.member_base import MemberBase
 from kactors.play.conversation import Conversation
 from kactors.play.futures import PLAYED_PORT

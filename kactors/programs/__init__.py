@@ -6,17 +6,10 @@ threads), `loops` (asyncio in virtual time), `network`, `files` and `imports` (i
 `patches` (the replacements in Python's library that lead to them).
 """
 
-from typing import TYPE_CHECKING
-
-from kactors.interpreter.exports import export_on_demand
-
-if TYPE_CHECKING:
-    from kactors.programs.errors import NeedsProcess as NeedsProcess
-    from kactors.programs.errors import NotSimulated as NotSimulated
-    from kactors.programs.errors import ProgramError as ProgramError
-    from kactors.programs.factory import name_of as name_of
-    from kactors.programs.factory import run_program as run_program
-    from kactors.programs.lives import Exit as Exit
-    from kactors.programs.program import Program as Program
-else:
-    export_on_demand(__name__)
+lazy from kactors.programs.errors import NeedsProcess as NeedsProcess
+lazy from kactors.programs.errors import NotSimulated as NotSimulated
+lazy from kactors.programs.errors import ProgramError as ProgramError
+lazy from kactors.programs.factory import name_of as name_of
+lazy from kactors.programs.factory import run_program as run_program
+lazy from kactors.programs.lives import Exit as Exit
+lazy from kactors.programs.program import Program as Program

@@ -6,12 +6,10 @@ from _thread import _local
 from collections.abc import Callable
 from contextvars import Context
 from types import FrameType
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from kactors.runtime.frames import calling
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 
 class TracedFrame(NamedTuple):

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-if TYPE_CHECKING:
-    from kactors.programs.lives import Lives
-    from kactors.programs.native import NativeProgram
-    from kactors.programs.program import Program
+lazy from kactors.programs.lives import Lives
+lazy from kactors.programs.native import NativeProgram
+lazy from kactors.programs.program import Program
 
 #: The number of equal ends after which no further start is expected to do better.
 EQUAL_ENDS: Final = 3

@@ -10,7 +10,6 @@ import inspect
 import os
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from kactors.programs import patches
 from kactors.programs.command import (
@@ -33,9 +32,7 @@ from kactors.programs.python_command import (
 )
 from kactors.runtime.interface import name_of as name_of_function
 from kactors.runtime.sim import SimHost
-
-if TYPE_CHECKING:
-    from kactors.programs.native import NativeProgram
+lazy from kactors.programs.native import NativeProgram, NativeUnavailable
 
 
 def run_program(
@@ -145,8 +142,6 @@ def _make_executable(
     restart_after: float | None,
     files: Mapping[str, str],
 ) -> NativeProgram:
-    from kactors.programs.native import NativeProgram, NativeUnavailable
-
     try:
         return NativeProgram(host, name, line, environment, restart_after, files)
     except NativeUnavailable as problem:

@@ -7,7 +7,7 @@ import signal
 import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 import attrs
 
@@ -17,9 +17,7 @@ from kactors.programs.files.handover import Change
 from kactors.programs.files.host_files import HostFiles
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
-
-if TYPE_CHECKING:
-    from kactors.programs.command import CommandText
+lazy from kactors.programs.command import CommandText
 
 _START_SECONDS: Final = 0.000_123
 """The time that a program takes to start.

@@ -21,18 +21,16 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 from weakref import WeakKeyDictionary
 
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current
 from kactors.programs.errors import AS_EXECUTABLE, refusal_warning
 from kactors.programs.files.open_files import on_machine
-
-if TYPE_CHECKING:
-    from kactors.programs.files.host_files import Earlier, HostFiles
-    from kactors.programs.processes.process import Process
-    from kactors.runtime.sim import SimHost, Simulation
+lazy from kactors.programs.files.host_files import Earlier, HostFiles
+lazy from kactors.programs.processes.process import Process
+lazy from kactors.runtime.sim import SimHost, Simulation
 
 ADD_ENV: Final = "put `env` before its command, so that it is an executable from its start"
 

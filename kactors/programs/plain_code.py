@@ -9,13 +9,11 @@ from __future__ import annotations
 import sys
 from importlib import _bootstrap
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.errors import NotSimulated
 from kactors.runtime.frames import calling
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim import SimHost
+lazy from kactors.runtime.sim import SimHost
 
 _FOR_USERS: Final = ("kactors.wire", "kactors.actors", "kactors.replication", "kactors.runtime.sim")
 """The parts of kactors that call functions of users, which may be `uuid.uuid4` itself."""

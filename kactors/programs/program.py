@@ -32,7 +32,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from traceback import clear_frames
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import Any, Final, NoReturn
 
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current
@@ -56,9 +56,7 @@ from kactors.runtime import sleep_forever
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import calling, place
 from kactors.runtime.sim import SimHost
-
-if TYPE_CHECKING:
-    from kactors.programs.native import NativeProgram
+lazy from kactors.programs.native import NativeProgram
 
 Main = Callable[[], Any]
 """Returns the main coroutine of an asyncio program, or is itself a program that blocks."""

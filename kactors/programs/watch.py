@@ -12,17 +12,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from textwrap import indent
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.errors import UntestedWarning
 from kactors.evidence.notice import Notice, joint_fields
 from kactors.programs.errors import ProgramError
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.statements import exception_fields
-
-if TYPE_CHECKING:
-    from kactors.programs.lives import Lives
-    from kactors.runtime.sim.kernel import Kernel
+lazy from kactors.programs.lives import Lives
+lazy from kactors.runtime.sim.kernel import Kernel
 
 _PATIENCE_NS: Final = 60 * NANOSECONDS
 """How long a wait without a timeout goes on after a program has failed at its start."""

@@ -3,14 +3,14 @@
 import os
 import signal
 from contextlib import ExitStack, suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import pytest
 
 from kactors.pytest_plugin.verdicts import mark_reports
-
-if TYPE_CHECKING:
-    from kactors.evidence.notice import Notice
+lazy from kactors.evidence.notice import Notice
+lazy from kactors.evidence.verdict import Coverage, judge
+lazy from kactors.system.signals import handled, sigterm_as_ctrl_c
 
 
 class Interrupts:
@@ -30,8 +30,6 @@ class Interrupts:
         self._share({})
         if signal.getsignal(signal.SIGTERM) != signal.SIG_DFL:
             return
-        from kactors.system.signals import sigterm_as_ctrl_c
-
         handling = ExitStack()
         handling.enter_context(sigterm_as_ctrl_c())
         self._config.add_cleanup(handling.close)
@@ -55,8 +53,6 @@ class Interrupts:
     @pytest.hookimpl(optionalhook=True)
     def pytest_configure_node(self, node: Any) -> None:
         """Listen to a worker of pytest-xdist, whose reports are not read after an interrupt."""
-        from kactors.system.signals import handled
-
         node.workerinput["kactors"] = node.gateway.newchannel()
         node.workerinput["kactors"].setcallback(self._share)
         # The news of a search arrives in another thread, which cannot install a handler.
@@ -92,9 +88,6 @@ class Interrupts:
         # pytest and pytest-xdist have subclasses for other reasons to stop, such as ``-x``.
         if not self._is_armed or excinfo.type is not KeyboardInterrupt:
             return
-        from kactors.evidence.notice import Notice
-        from kactors.evidence.verdict import Coverage, judge
-
         self._has_occurred = True
         for nodeid, fields in list(self._running.items()):
             call = pytest.TestReport(nodeid, outcome="failed", when="call", **fields)

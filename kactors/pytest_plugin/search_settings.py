@@ -8,7 +8,7 @@ import os
 from argparse import ArgumentTypeError
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import pytest
 
@@ -23,9 +23,9 @@ from kactors.console.search_options import (
     SEED,
     SearchOption,
 )
-
-if TYPE_CHECKING:
-    from kactors.evidence.acceptance import Acceptance
+lazy from kactors.evidence.acceptance import Acceptance, Rule
+lazy from kactors.faults import FAULTS
+lazy from kactors.faults.names import UnknownFault, choose_faults, name_of
 
 #: The options, with the description of their defaults.
 OFFERED: Final = {
@@ -75,8 +75,6 @@ def read_acceptance(config: pytest.Config) -> "Acceptance":
     Raises:
         UsageError: an id is empty, or a file cannot be read.
     """
-    from kactors.evidence.acceptance import Acceptance, Rule
-
     files = []
     try:
         for name in config.getoption("--kactors-accept-file"):
@@ -128,9 +126,6 @@ class SearchSettings(NamedTuple):
 
 def _fault_names(given: list[str]) -> tuple[str, ...]:
     """Return the names of the classes of faults that are to be kept."""
-    from kactors.faults import FAULTS
-    from kactors.faults.names import UnknownFault, choose_faults, name_of
-
     try:
         names = choose_faults(given, [name_of(fault_class) for fault_class in FAULTS], "a test")
     except UnknownFault as problem:

@@ -27,18 +27,18 @@ import sys
 import warnings
 from collections.abc import Generator, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import pytest
 
 from kactors.errors import UntestedWarning
 from kactors.pytest_plugin.search_settings import read_acceptance
+lazy from kactors.evidence.acceptance import Acceptance
+lazy from kactors.evidence.notice import Notice, as_warning
+lazy from kactors.evidence.verdict import EXIT_STATUS, Coverage, Judgement, judge
+lazy from kactors.pytest_plugin.unused_ids import UnusedIds
 
 # Every run of pytest imports this module, and the import of `verdict` takes longer than all others.
-if TYPE_CHECKING:
-    from kactors.evidence.acceptance import Acceptance
-    from kactors.evidence.notice import Notice
-    from kactors.evidence.verdict import Judgement
 
 # The names of the user properties. `COVERAGE` holds sentences about what a search has tested.
 COVERAGE: Final = "kactors_coverage"
@@ -156,8 +156,6 @@ class Verdicts:
         self._unused_ids = None
         self._session_verdict: Judgement | None = None
         if config.getoption("--kactors-accept") or config.getoption("--kactors-accept-file"):
-            from kactors.pytest_plugin.unused_ids import UnusedIds
-
             self._unused_ids = UnusedIds(config, self.acceptance)
 
     @cached_property
@@ -167,8 +165,6 @@ class Verdicts:
 
     def _judge(self, warnings: "Sequence[Notice]") -> "Judgement":
         """Return the verdict for warnings that come from no search."""
-        from kactors.evidence.verdict import Coverage, judge
-
         return judge(
             Coverage(),
             warnings=warnings,
@@ -195,8 +191,6 @@ class Verdicts:
                 message: Warning | str, category: type[Warning], *args: Any, **kw: Any
             ) -> None:
                 if category is UntestedWarning:
-                    from kactors.evidence.notice import as_warning
-
                     self._untested += map(as_warning, getattr(message, "args", (str(message),)))
                 else:
                     show_other(message, category, *args, **kw)
@@ -308,8 +302,6 @@ class Verdicts:
             session.exitstatus = session.exitstatus or self._session_verdict.exit_status
         has_failed = session.exitstatus == pytest.ExitCode.TESTS_FAILED
         if has_failed and 0 < self._inconclusive_tests == session.testsfailed:
-            from kactors.evidence.verdict import EXIT_STATUS
-
             session.exitstatus = EXIT_STATUS["inconclusive"]
 
 

@@ -7,14 +7,10 @@ or no member could ever replace it.
 Source: thesis, sections 4.2.3 and 6.2.
 """
 
-from typing import TYPE_CHECKING
-
 from kactors.raft import election, quorum
 from kactors.raft.config import ReadMode
 from kactors.raft.role import Role
-
-if TYPE_CHECKING:
-    from kactors.raft.core import Raft
+lazy from kactors.raft.core import Raft
 
 
 def protects(raft: "Raft", requester: int) -> bool:

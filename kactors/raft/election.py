@@ -3,8 +3,6 @@
 Source: paper, sections 5.1, 5.2 and 5.4.1; thesis, section 9.6 (pre-vote).
 """
 
-from typing import TYPE_CHECKING
-
 from kactors.raft import check_quorum, quorum, read_index, recovery, replication, trace
 from kactors.raft.messages import (
     AppendEntries,
@@ -21,9 +19,7 @@ from kactors.raft.messages import (
 )
 from kactors.raft.quorum import Verdict
 from kactors.raft.role import Role
-
-if TYPE_CHECKING:
-    from kactors.raft.core import Raft
+lazy from kactors.raft.core import Raft
 
 # Terms
 

@@ -4,7 +4,7 @@ The handlers are defined in the modules of their topics.
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from kactors.raft import election, read_index, replication, snapshot, transfer
 from kactors.raft.messages import (
@@ -26,9 +26,7 @@ from kactors.raft.messages import (
     TransferLeadership,
 )
 from kactors.raft.role import Role
-
-if TYPE_CHECKING:
-    from kactors.raft.core import Raft
+lazy from kactors.raft.core import Raft
 
 
 def ignore(raft: "Raft", message: Any, sender: int) -> None:

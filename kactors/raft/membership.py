@@ -19,7 +19,6 @@ Source: thesis, chapter 4; paper, section 6; learners and automatic leaving as i
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from kactors.raft import election, replication, trace, transfer
 from kactors.raft.configuration import ConfChange, Configuration, changed
@@ -27,9 +26,7 @@ from kactors.raft.errors import ConfChangeRefused, ConfRefusal
 from kactors.raft.messages import Entry, TimeoutNow
 from kactors.raft.progress import ProgressState
 from kactors.raft.role import Role
-
-if TYPE_CHECKING:
-    from kactors.raft.core import Raft
+lazy from kactors.raft.core import Raft
 
 
 class Membership:

@@ -21,7 +21,7 @@ number that a retry used again (https://github.com/etcd-io/etcd/issues/20418).
 """
 
 from collections import deque
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kactors.interpreter import classes
 from kactors.raft import quorum, recovery, replication
@@ -30,9 +30,7 @@ from kactors.raft.errors import DropReason, ReadDropped
 from kactors.raft.messages import ReadIndex, ReadIndexReply
 from kactors.raft.ready import ReadState
 from kactors.raft.role import Role
-
-if TYPE_CHECKING:
-    from kactors.raft.core import Raft
+lazy from kactors.raft.core import Raft
 
 
 @classes.frozen

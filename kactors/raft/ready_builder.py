@@ -1,15 +1,13 @@
 """The collector of the core's pending work, which it hands to the driver as a `Ready`."""
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.raft import trace
 from kactors.raft.messages import Entry, Message
 from kactors.raft.ready import Chunk, ChunkRequest, HardState, ReadState, Ready, SoftState
 from kactors.raft.role import Role
 from kactors.wire import maker
-
-if TYPE_CHECKING:
-    from kactors.raft.core import Raft
+lazy from kactors.raft.core import Raft
 
 _make_ready: Final = maker(Ready)
 _make_hard_state: Final = maker(HardState)

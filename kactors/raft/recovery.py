@@ -44,16 +44,12 @@ Source: the danger is known from RethinkDB's Jepsen analysis; the cure follows t
 of Viewstamped Replication (nonce and quorum), carried by ReadIndex and membership changes.
 """
 
-from typing import TYPE_CHECKING
-
 from kactors.raft import membership, read_index, replication
 from kactors.raft.config import Config
 from kactors.raft.errors import StorageLost
 from kactors.raft.ready import HardState
 from kactors.raft.storage import LogStorage
-
-if TYPE_CHECKING:
-    from kactors.raft.core import Raft
+lazy from kactors.raft.core import Raft
 
 # Starting
 

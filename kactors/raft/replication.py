@@ -8,7 +8,7 @@ batching); flow control as in etcd/raft.
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.raft import (
     check_quorum,
@@ -33,9 +33,7 @@ from kactors.raft.messages import (
 from kactors.raft.progress import Progress, ProgressState
 from kactors.raft.role import Role
 from kactors.wire import maker
-
-if TYPE_CHECKING:
-    from kactors.raft.core import Raft
+lazy from kactors.raft.core import Raft
 
 _make_entry: Final = maker(Entry)
 _make_append: Final = maker(AppendEntries)

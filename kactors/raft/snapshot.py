@@ -11,8 +11,6 @@ goes on where it was even if the leader restarted or another leads now.
 Source: paper, section 7; thesis, section 5.3.
 """
 
-from typing import TYPE_CHECKING
-
 from kactors.interpreter import classes
 from kactors.raft import election, membership, recovery, replication
 from kactors.raft.messages import (
@@ -22,9 +20,7 @@ from kactors.raft.messages import (
 )
 from kactors.raft.progress import Progress, ProgressState, SnapshotTransfer
 from kactors.raft.ready import Chunk, ChunkRequest
-
-if TYPE_CHECKING:
-    from kactors.raft.core import Raft
+lazy from kactors.raft.core import Raft
 
 
 @classes.define

@@ -1,13 +1,9 @@
 """The status of a member: a snapshot of its state to print and to compare."""
 
-from typing import TYPE_CHECKING
-
 from kactors.interpreter import classes
 from kactors.raft.configuration import Configuration
 from kactors.raft.role import Role
-
-if TYPE_CHECKING:
-    from kactors.raft.core import Raft
+lazy from kactors.raft.core import Raft
 
 
 @classes.frozen

@@ -13,7 +13,7 @@ Source: ``state_trace.go`` and ``tla/Traceetcdraft.tla`` of etcd-io/raft.
 
 import json
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from kactors.interpreter import classes
 from kactors.raft.configuration import Action, ConfChange, Configuration
@@ -29,9 +29,7 @@ from kactors.raft.messages import (
     RequestVoteReply,
 )
 from kactors.raft.role import Role
-
-if TYPE_CHECKING:
-    from kactors.raft.core import Raft
+lazy from kactors.raft.core import Raft
 
 
 @classes.frozen

@@ -6,15 +6,11 @@ once. If the target has not won after an election timeout, the leader continues 
 Source: thesis, section 3.10.
 """
 
-from typing import TYPE_CHECKING
-
 from kactors.raft import election, membership
 from kactors.raft.errors import NotLeader, TransferRefused
 from kactors.raft.messages import TimeoutNow, TransferLeadership
 from kactors.raft.role import Role
-
-if TYPE_CHECKING:
-    from kactors.raft.core import Raft
+lazy from kactors.raft.core import Raft
 
 
 def ask(raft: "Raft", to: int) -> None:

@@ -19,26 +19,22 @@ The remaining modules connect a Raft core to a disk and a network, for `Replica`
 * `membership` decides when a change of members is safe.
 """
 
-from typing import TYPE_CHECKING
+from kactors.interpreter.exports import declare_exports
+lazy from kactors.replication.client import ReplicaClient as ReplicaClient
+lazy from kactors.replication.config import ReplicaConfig as ReplicaConfig
+lazy from kactors.replication.config import SnapshotPolicy as SnapshotPolicy
+lazy from kactors.replication.errors import ClusterUnavailable as ClusterUnavailable
+lazy from kactors.replication.errors import CommandFailed as CommandFailed
+lazy from kactors.replication.errors import MemberFailed as MemberFailed
+lazy from kactors.replication.errors import MembershipRefused as MembershipRefused
+lazy from kactors.replication.errors import OutcomeUnknown as OutcomeUnknown
+lazy from kactors.replication.errors import ReplicaConfigError as ReplicaConfigError
+lazy from kactors.replication.errors import ReplicasDiffer as ReplicasDiffer
+lazy from kactors.replication.messages import GroupMember as GroupMember
+lazy from kactors.replication.replica import Replica as Replica
+lazy from kactors.replication.state import StateMachine as StateMachine
+lazy from kactors.storage.live_disk import LiveDisk as LiveDisk
+lazy from kactors.storage.segment import Record as Record
+lazy from kactors.storage.wal import Wal as Wal
 
-from kactors.interpreter.exports import export_on_demand
-
-if TYPE_CHECKING:
-    from kactors.replication.client import ReplicaClient as ReplicaClient
-    from kactors.replication.config import ReplicaConfig as ReplicaConfig
-    from kactors.replication.config import SnapshotPolicy as SnapshotPolicy
-    from kactors.replication.errors import ClusterUnavailable as ClusterUnavailable
-    from kactors.replication.errors import CommandFailed as CommandFailed
-    from kactors.replication.errors import MemberFailed as MemberFailed
-    from kactors.replication.errors import MembershipRefused as MembershipRefused
-    from kactors.replication.errors import OutcomeUnknown as OutcomeUnknown
-    from kactors.replication.errors import ReplicaConfigError as ReplicaConfigError
-    from kactors.replication.errors import ReplicasDiffer as ReplicasDiffer
-    from kactors.replication.messages import GroupMember as GroupMember
-    from kactors.replication.replica import Replica as Replica
-    from kactors.replication.state import StateMachine as StateMachine
-    from kactors.storage.live_disk import LiveDisk as LiveDisk
-    from kactors.storage.segment import Record as Record
-    from kactors.storage.wal import Wal as Wal
-else:
-    export_on_demand(__name__)
+declare_exports(globals())

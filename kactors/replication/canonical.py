@@ -31,7 +31,7 @@ _TEXT_MAX: Final = 256
 _DIGITS_MAX: Final = 1000
 _SHOWN_MAX: Final = 200
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_REQUIRED: Final = object()
+_REQUIRED = sentinel("_REQUIRED")
 
 to_text: Final = json.JSONEncoder(sort_keys=True, check_circular=False).encode
 

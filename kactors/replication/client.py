@@ -16,7 +16,7 @@ return it for a repetition. They keep a limited number of sessions, so one can e
 """
 
 from collections.abc import Iterable, Sequence
-from typing import Any, Final, TypeVar, overload
+from typing import Any, Final, overload
 
 import attrs
 
@@ -51,9 +51,6 @@ from kactors.replication.messages import (
 from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, pack, unpack
 from kactors.runtime import Lock, Semaphore, cancelled_class, current_time, move_on_at, sleep
 from kactors.transport.envelope import Address
-
-ResultT = TypeVar("ResultT")
-AnswerT = TypeVar("AnswerT", bound=Result | Group)
 
 #: The pause between two attempts, and between two polls of the members.
 _PAUSE_SECONDS: Final = 0.05
@@ -148,7 +145,7 @@ class ReplicaClient:
         self._large_slots = Semaphore(_LARGE_CALLS_MAX)
 
     @overload
-    async def apply(
+    async def apply[ResultT](
         self, command: Request[ResultT], *, timeout: float | None = None
     ) -> ResultT: ...
 
@@ -220,7 +217,9 @@ class ReplicaClient:
                 del session.waiting[sequence]
 
     @overload
-    async def query(self, query: Request[ResultT], *, timeout: float | None = None) -> ResultT: ...
+    async def query[ResultT](
+        self, query: Request[ResultT], *, timeout: float | None = None
+    ) -> ResultT: ...
 
     @overload
     async def query(self, query: object = None, *, timeout: float | None = None) -> Any: ...
@@ -340,7 +339,7 @@ class ReplicaClient:
                 return self._session
         raise self._time_is_up(call)
 
-    async def _request(
+    async def _request[AnswerT: Result | Group](
         self, request: Request[AnswerT], call: _Call, *, writes: bool = False
     ) -> AnswerT:
         """Send a request to one replica after the other, until one of them executes it.

@@ -18,7 +18,7 @@ Layout: ``wal/`` and ``snapshots/`` in one directory, which is the disk's root f
 from abc import ABC, abstractmethod
 from bisect import bisect_right
 from collections.abc import AsyncIterable, Callable, Sequence
-from typing import Final, Protocol, Self, TypeVar
+from typing import Final, Protocol, Self
 
 from crc32c import crc32c
 
@@ -50,8 +50,6 @@ from kactors.storage.snapshot import SnapshotStore, SnapshotWriter
 from kactors.storage.wal import Wal
 from kactors.wire import decode, encode, evolve
 
-ContentT_co = TypeVar("ContentT_co", covariant=True)
-
 WAL_DIRECTORY: Final = "wal"
 SNAPSHOT_DIRECTORY: Final = "snapshots"
 #: A start's number has 31 bits (`kactors.raft.read_index` puts 32 more behind it).
@@ -62,13 +60,13 @@ _OVERHEAD_BYTES: Final = 1 << 10
 """Upper bound of the disk space of an entry or a hard state, besides its data."""
 
 
-class SnapshotDecoder(Protocol[ContentT_co]):
+class SnapshotDecoder[ContentT](Protocol):
     """Decodes one snapshot of a state machine; both methods may raise `SnapshotMalformed`."""
 
     def feed(self, data: bytes) -> None:
         """Take the next bytes."""
 
-    def finish(self) -> ContentT_co:
+    def finish(self) -> ContentT:
         """Return the content, after all bytes were passed to `feed`."""
 
 

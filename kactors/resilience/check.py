@@ -56,6 +56,7 @@ from kactors.resilience.terms import Severity
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import Origins
 from kactors.search.error_locations import users_line
+lazy from kactors.images import load_images
 
 #: Settings of the simulated control plane. Renewing Leases is most of the work of an idle cluster,
 #: so leaders do it half as often as by default.
@@ -398,8 +399,6 @@ class Check:
         installation = Installation(release, cluster, assumptions, lifecycle=lifecycle)
         if not self.images:
             return installation
-        from kactors.images import load_images  # most checks need not pay for this import
-
         images = load_images(self.images)
 
         def is_real(name: str) -> bool:

@@ -4,9 +4,7 @@ Components import only from this package. `kactors.runtime.sim` runs them in vir
 seed; `kactors.runtime.live` runs them on asyncio or trio.
 """
 
-from typing import TYPE_CHECKING
-
-from kactors.interpreter.exports import export_on_demand
+from kactors.interpreter.exports import declare_exports
 from kactors.runtime.channel import ChannelStatistics as ChannelStatistics
 from kactors.runtime.channel import ReceiveChannel as ReceiveChannel
 from kactors.runtime.channel import SendChannel as SendChannel
@@ -50,9 +48,7 @@ from kactors.runtime.random import stream as stream
 from kactors.runtime.synchronization import Event as Event
 from kactors.runtime.synchronization import Lock as Lock
 from kactors.runtime.synchronization import Semaphore as Semaphore
+lazy from kactors.runtime.live import GuestRun as GuestRun
+lazy from kactors.runtime.live import start_guest_run as start_guest_run
 
-if TYPE_CHECKING:
-    from kactors.runtime.live import GuestRun as GuestRun
-    from kactors.runtime.live import start_guest_run as start_guest_run
-else:
-    export_on_demand(__name__)
+declare_exports(globals())

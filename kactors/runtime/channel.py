@@ -7,7 +7,7 @@ Tasks that wait to send or receive are served in order of arrival. The implement
 import math
 from abc import ABC, abstractmethod
 from collections import OrderedDict, deque
-from typing import Self, TypeVar
+from typing import Self
 
 from kactors.interpreter import classes
 from kactors.runtime.errors import (
@@ -24,9 +24,7 @@ from kactors.runtime.functions import (
 )
 from kactors.runtime.interface import Waiter
 
-T = TypeVar("T")
-
-Answer = tuple[T] | Exception
+type Answer[T] = tuple[T] | Exception
 """The result that wakes a waiting task: a value, or an error to raise."""
 
 
@@ -115,7 +113,7 @@ class _End[T](ABC):
         self.close()
 
 
-class SendChannel(_End[T]):
+class SendChannel[T](_End[T]):
     """The sending end of a channel; see `open_channel`."""
 
     __slots__ = ()
@@ -202,7 +200,7 @@ class SendChannel(_End[T]):
                 receiver.wake(_end_of_channel_error())
 
 
-class ReceiveChannel(_End[T]):
+class ReceiveChannel[T](_End[T]):
     """The receiving end of a channel, and an async iterator over its items; see `open_channel`."""
 
     __slots__ = ()
@@ -298,7 +296,7 @@ class ReceiveChannel(_End[T]):
             raise StopAsyncIteration from None
 
 
-class open_channel(tuple[SendChannel[T], ReceiveChannel[T]]):  # noqa: N801 - called as a function
+class open_channel[T](tuple[SendChannel[T], ReceiveChannel[T]]):  # noqa: N801 - called as a function
     """Open a channel and return its two ends, ``(send_channel, receive_channel)``.
 
     This is a class so that ``open_channel[int](5)`` can declare the type of the items.

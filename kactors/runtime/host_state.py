@@ -5,17 +5,14 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextvars import ContextVar
-from typing import TYPE_CHECKING
 
 from kactors.evidence.notice import Notice
 from kactors.runtime.hardware import UNLIMITED_HARDWARE
 from kactors.runtime.random import Random, small_stream
-
-if TYPE_CHECKING:
-    from kactors.runtime.clock import Clock
-    from kactors.runtime.disk import Disk
-    from kactors.runtime.interface import AsyncFunction
-    from kactors.runtime.live.host import LiveHost
+lazy from kactors.runtime.clock import Clock
+lazy from kactors.runtime.disk import Disk
+lazy from kactors.runtime.interface import AsyncFunction
+lazy from kactors.runtime.live.host import LiveHost
 
 Hook = Callable[[], None]
 

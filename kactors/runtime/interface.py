@@ -22,13 +22,12 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 from types import TracebackType
-from typing import Any, Protocol, Self, TypeVar
+from typing import Any, Protocol, Self
 
 from kactors.runtime.batch import Batch
 from kactors.runtime.errors import NoRuntimeError
 from kactors.runtime.host import Host
 
-T = TypeVar("T")
 AsyncFunction = Callable[..., Awaitable[Any]]
 
 
@@ -121,7 +120,7 @@ class Nursery(Protocol):
         """
         ...
 
-    def call(self, function: Callable[..., T], *args: Any) -> T:
+    def call[T](self, function: Callable[..., T], *args: Any) -> T:
         """Call a function in the context of the task that has opened the nursery.
 
         The host, the time and the deadline are those of that task. The caller need not be a task.
@@ -142,7 +141,7 @@ class Nursery(Protocol):
         ...
 
 
-class Waiter(Protocol[T]):
+class Waiter[T](Protocol):
     """A value that one task waits for, and that any task can provide once."""
 
     def wake(self, value: T) -> bool:

@@ -33,7 +33,7 @@ _WATCHED: Final = f"""
     pathlib._os
 """.split()
 _OF_FILES: Final = ("posix", "io", "_io")
-_ABSENT: Final[Any] = object()
+_ABSENT: Final[Any] = sentinel("_ABSENT")
 
 _modules: Final[dict[str, ModuleType]] = {}
 _originals: Final[dict[Any, dict[str, Any]]] = {}

@@ -6,6 +6,7 @@ Everything that a printed scenario mentions can be imported from here, so
 
 from typing import TYPE_CHECKING
 
+from kactors import faults
 from kactors.cluster.builtin_manifests import zonal_disks as zonal_disks
 from kactors.cluster.custom_components import CustomPlugin as CustomPlugin
 from kactors.cluster.custom_components import CustomProgram as CustomProgram
@@ -14,7 +15,7 @@ from kactors.cluster.topology import CloudOptions as CloudOptions
 from kactors.cluster.topology import Machine as Machine
 from kactors.cluster.topology import NodePool as NodePool
 from kactors.cluster.topology import Topology as Topology
-from kactors.interpreter.exports import export_on_demand
+from kactors.interpreter.exports import declare_exports
 from kactors.scenario.application_clients import Clients as Clients
 from kactors.scenario.application_clients import History as History
 from kactors.scenario.assertions.absence import Gone as Gone
@@ -54,8 +55,6 @@ from kactors.scenario.load.kinds import Listers as Listers
 from kactors.scenario.load.kinds import Watchers as Watchers
 from kactors.scenario.load.kinds import Writers as Writers
 from kactors.scenario.manifest_files import manifests as manifests
-from kactors.scenario.noisy_client import noisy_client as noisy_client
-from kactors.scenario.runner.view import View as View
 from kactors.scenario.scenario import Scenario as Scenario
 from kactors.scenario.script.etcd_steps import AddMember as AddMember
 from kactors.scenario.script.etcd_steps import CompactHistory as CompactHistory
@@ -86,12 +85,14 @@ from kactors.scenario.workload import job as job
 from kactors.scenario.workload import pod_template as pod_template
 from kactors.scenario.workload import service as service
 from kactors.scenario.workload import stateful_set as stateful_set
+lazy from kactors.scenario.chaos_manifests import read_chaos_manifests as read_chaos_manifests
+lazy from kactors.scenario.client_noise import noisy_client as noisy_client
+lazy from kactors.scenario.loader import load_scenario as load_scenario
+lazy from kactors.scenario.oracles import ORACLES as ORACLES
+lazy from kactors.scenario.runner.view import View as View
+lazy from kactors.scenario.yaml_format import scenarios_to_yaml as scenarios_to_yaml
 
 if TYPE_CHECKING:
     from kactors.faults import *  # noqa: F403 - every fault, trigger and time
-    from kactors.scenario.chaos_manifests import read_chaos_manifests as read_chaos_manifests
-    from kactors.scenario.loader import load_scenario as load_scenario
-    from kactors.scenario.oracles import ORACLES as ORACLES
-    from kactors.scenario.yaml_format import scenarios_to_yaml as scenarios_to_yaml
-else:
-    export_on_demand(__name__, in_vars=True)
+
+declare_exports(globals(), like=faults)

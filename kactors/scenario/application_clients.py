@@ -9,17 +9,14 @@ import itertools
 import time  # noqa: TID251 - in a program, it is the host's virtual clock
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
 from kactors.checking.operation import Operation
 from kactors.interpreter import classes
 from kactors.scenario.errors import InvalidScenario
-
-if TYPE_CHECKING:
-    from kactors.checking.model import Model
-
+lazy from kactors.checking.model import Model
 
 #: Mistakes in the client's own code, which must not count as failed operations.
 _MISTAKES: Final = (
@@ -51,8 +48,6 @@ class Clients:
     model: "Callable[[], Model[Any]] | None" = attrs.field(default=None, kw_only=True)
 
     def __attrs_post_init__(self) -> None:
-        from kactors.checking.model import Model
-
         function: object = self.function  # users may give anything
         # While programs run, built-in functions such as `time.sleep` are wrapped by Python ones.
         defined = inspect.isfunction(function) and inspect.isfunction(inspect.unwrap(function))

@@ -17,14 +17,16 @@ from kactors.api.objects import Object, field
 from kactors.checking.actions import Action, Cas, Get, Put
 from kactors.checking.operation import Operation
 from kactors.client.errors import ClientError, WriteOutcomeUnknown
-from kactors.client.resource_client import ResourceClient
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.addresses import ADMIN_HOST
 from kactors.cluster.traffic import TrafficTarget, service_named
 from kactors.faults.checks import as_call
 from kactors.interpreter import classes
 from kactors.runtime import Random, current_time_ns, sleep
 from kactors.runtime.random import stream
 from kactors.scenario.errors import InvalidScenario
+lazy from kactors.client.resource_client import ResourceClient
+lazy from kactors.cloud.service_controller import wants_balancer
+lazy from kactors.cluster.simulated import SimulatedCluster
 
 _NAMESPACE: Final = "default"
 HISTORIES: Final = "history-"
@@ -141,8 +143,6 @@ class Calls:
         """Raise `InvalidScenario` if a client outside calls a Service without a load balancer."""
         if ADMIN_HOST not in self.hosts or not service_named(self.service):
             return
-        from kactors.cloud.service_controller import wants_balancer  # few runs have a cloud
-
         needs = [] if has_cloud else ["the topology `cloud: true`"]
         if service is not None and not wants_balancer(service):
             has_class = field(service, "spec", "loadBalancerClass")
@@ -195,7 +195,7 @@ class ApiLoad:
         operations: a list to which finished operations are added.
     """
 
-    _cluster: SimulatedCluster
+    _cluster: "SimulatedCluster"
     _clients: ApiClients
     _seed: int
     _operations: list[Operation]
@@ -242,7 +242,7 @@ class _Client:
     """A client whose written values are unique in the run."""
 
     _name: str
-    _maps: ResourceClient
+    _maps: "ResourceClient"
     _chance: Random
     _operations: list[Operation]
     _under_way: dict[str, Operation]

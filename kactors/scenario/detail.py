@@ -5,16 +5,14 @@ express makes that run ``exact``, and the result says why.
 """
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
 from kactors.cluster.detail import exact_fault, exact_knobs, exact_setting, parts_of
 from kactors.cluster.topology import EXACT, FAST, Topology
 from kactors.scenario.zones import initial_plan
-
-if TYPE_CHECKING:
-    from kactors.scenario.scenario import Scenario
+lazy from kactors.scenario.scenario import Scenario
 
 #: In a hunt at ``fast``, one of so many seeds is exact.
 EXACT_ONE_IN: Final = 20

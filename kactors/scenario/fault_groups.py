@@ -1,15 +1,12 @@
 """Combinations of faults: a disconnected zone, and an expired certificate."""
 
-from typing import TYPE_CHECKING
-
 from kactors.cluster.topology import Topology
 from kactors.faults.fault import Fault
 from kactors.faults.when import End, Messages, Start
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.zones import can_grow
-
-if TYPE_CHECKING:
-    from kactors.faults.network import Partition
+lazy from kactors.faults.message import Drop
+lazy from kactors.faults.network import Partition
+lazy from kactors.scenario.zones import can_grow
 
 
 def cut_zone(topology: Topology, zone: str, *, start: Start, end: End) -> "Partition":
@@ -24,8 +21,6 @@ def cut_zone(topology: Topology, zone: str, *, start: Start, end: End) -> "Parti
     Raises:
         InvalidScenario: the zone is unknown, or is the only one.
     """
-    from kactors.faults.network import Partition
-
     inside = topology.hosts_in(zone)
     others = tuple(name for name in topology.zones if name != zone and topology.hosts_in(name))
     if not inside or not others:
@@ -52,8 +47,6 @@ def expired_certificate(host: str, *, start: Start, end: End) -> tuple[Fault, ..
         start: the time of the expiry.
         end: the time of the renewal.
     """
-    from kactors.faults.message import Drop
-
     return tuple(
         Drop(Messages(tag, source=host), start=start, end=end) for tag in ("api.*", "etcd.*")
     )

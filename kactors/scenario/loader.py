@@ -34,11 +34,21 @@ from kactors.scenario.script.etcd_steps import EtcdStep
 from kactors.scenario.script.steps import Step
 from kactors.scenario.shipped import find_scenario
 from kactors.scenario.targets import Targets
-from kactors.scenario.zones import for_each_host, zones_of
 from kactors.search.error_locations import users_line
 from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
 from kactors.search.user_code import Reference
 from kactors.wire.documents import MalformedDocument, decoded
+lazy from kactors import scenario
+lazy from kactors.api.manifest_folders import is_hidden, warn_ignored
+lazy from kactors.forks.forked_process import users_lines
+lazy from kactors.scenario.yaml_format import is_scenario_file
+lazy from kactors.scenario.yaml_format.files import (
+    line_of,
+    line_of_step,
+    read_scenario,
+    scenario_names,
+)
+lazy from kactors.scenario.zones import for_each_host, zones_of
 
 _UNEXPECTED = re.compile(r"\b(\w+)\.__init__\(\) got an unexpected keyword argument '(\w+)'")
 #: Older replay files have no REFERENCE, but name their failure in a comment.
@@ -133,15 +143,10 @@ def find_files(paths: Iterable[Path]) -> list[Path]:
 
 def _holds_scenarios(file: Path) -> bool:
     """Return whether an entry of a folder has scenarios; warn if it may have, but is skipped."""
-    from kactors.api.manifest_folders import is_hidden, warn_ignored
-
     if file.name.startswith("_") or file.is_dir() or not (file.suffix == ".py" or _is_yaml(file)):
         return False
-    if file.is_file() and _is_yaml(file):
-        from kactors.scenario.yaml_format import is_scenario_file
-
-        if not is_scenario_file(file):
-            return False
+    if file.is_file() and _is_yaml(file) and not is_scenario_file(file):
+        return False
     if is_hidden(file) or not file.is_file():
         warn_ignored(file.parent, [f"not read, as it is hidden or not a regular file: {file}"])
         return False
@@ -151,8 +156,6 @@ def _holds_scenarios(file: Path) -> bool:
 def _each_scenario(file: Path) -> list[Path]:
     if not _is_yaml(file) or not file.is_file():
         return [file]
-    from kactors.scenario.yaml_format.files import scenario_names
-
     names = scenario_names(file, _text_of_file(file))
     return [Path(f"{file}:{name}") for name in names] if names[1:] else [file]
 
@@ -167,8 +170,6 @@ def _text_of_file(file: Path) -> str:
 
 
 def _load_yaml(path: Path, images: Sequence[str], text: str | None) -> LoadedScenario:
-    from kactors.scenario.yaml_format.files import read_scenario
-
     file, name = split_selector(path)
     source = _text_of_file(file) if text is None else text
     document = read_scenario(file, source, name)
@@ -336,8 +337,6 @@ def located(path: Path, source: str) -> Iterator[None]:
         literal = getattr(problem, "literal", "")
         step = problem.step if isinstance(problem, InvalidScenario) else None
         if _is_yaml(path, source):
-            from kactors.scenario.yaml_format.files import line_of, line_of_step
-
             line = line_of(source, literal) if literal else 0
             if step is not None:
                 line = line_of_step(path, source, step) or line
@@ -355,8 +354,6 @@ def located(path: Path, source: str) -> Iterator[None]:
 
 def _line_in(problem: BaseException, path: Path) -> int:
     """Return the last line of the file in the traceback of an exception or its cause; 0 if none."""
-    from kactors.forks.forked_process import users_lines  # most runs need no multiprocessing
-
     cause: BaseException | None = problem
     while cause is not None:
         lines = [
@@ -412,8 +409,6 @@ def _remedy(problem: BaseException) -> str:
 
 
 def _suggestion(kind: str, name: str) -> str:
-    from kactors import scenario
-
     cls = getattr(scenario, kind, None)
     known = list(attrs.fields_dict(cls)) if isinstance(cls, type) and attrs.has(cls) else []
     near = get_close_matches(name, known, n=1, cutoff=0.5)

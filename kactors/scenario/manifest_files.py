@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import pairwise
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import attrs
 
@@ -27,10 +27,13 @@ from kactors.scenario.manifest_rendering import (
     without_messages,
 )
 from kactors.scenario.places import Definition, note_definition
-
-if TYPE_CHECKING:
-    from kactors.api.manifest_folders import FolderContents
-
+lazy from kactors.api.manifest_folders import (
+    NAMED_MAX,
+    FolderContents,
+    folder_contents,
+    warn_ignored,
+)
+lazy from kactors.scenario.charts.rendering import render_chart
 
 #: The name of a chart and a file in it. For a CRD, older versions of Helm 3 leave out the name.
 _TEMPLATE: Final = re.compile(
@@ -59,8 +62,6 @@ def manifests(
     Raises:
         InvalidScenario: a file is missing or malformed, or cannot be rendered.
     """
-    from kactors.api.manifest_folders import warn_ignored
-
     files = (values,) if isinstance(values, str | Path) else values
     settings = (set,) if isinstance(set, str) else set
     if not any(chart_at(Path(path)) for path in paths):
@@ -158,11 +159,7 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
     Raises:
         InvalidScenario: a file is missing or malformed, or cannot be rendered.
     """
-    from kactors.api.manifest_folders import NAMED_MAX
-
     if chart := chart_at(path):
-        from kactors.scenario.charts.rendering import render_chart
-
         source = render_chart(chart, options or ChartOptions())
         if options and options.post_render:
             return attrs.evolve(options.post_render(source), original=source)
@@ -262,8 +259,6 @@ def origin_in(origins: Origins, obj: Object) -> Origin | None:
 
 
 def _contents_of(folder: Path) -> "FolderContents":
-    from kactors.api.manifest_folders import folder_contents
-
     try:
         return folder_contents(folder, is_package=lambda e: is_chart(e) or is_kustomization(e))
     except OSError as problem:
@@ -276,8 +271,6 @@ def files_in(path: Path) -> list[Path]:
     Raises:
         InvalidScenario: there is no such path.
     """
-    from kactors.api.manifest_folders import warn_ignored
-
     if path.is_dir():
         contents = _contents_of(path)
         warn_ignored(path, contents.ignored)

@@ -14,7 +14,7 @@ from contextlib import suppress
 from enum import StrEnum
 from functools import cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.api.meta import annotations_of
 from kactors.api.objects import Object
@@ -23,10 +23,9 @@ from kactors.api.releases import DEFAULT_RELEASE
 from kactors.interpreter import classes
 from kactors.scenario.errors import InvalidScenario, ScenarioError
 from kactors.wire.documents import MalformedDocument, decoded
-
-if TYPE_CHECKING:
-    from kactors.scenario.charts.api import Lookup
-    from kactors.scenario.manifest_files import Source
+lazy from kactors.forks.forked_process import death_of
+lazy from kactors.scenario.charts.api import Lookup
+lazy from kactors.scenario.manifest_files import Source
 
 #: The annotation by which Helm knows the objects of a release.
 RELEASE_NAME: Final = "meta.helm.sh/release-name"
@@ -250,8 +249,6 @@ def output_of(
             raise RenderingLost(f"{failure}; {advice}") from None
         raise InvalidScenario(failure) from None
     if result.returncode < 0:
-        from kactors.forks.forked_process import death_of  # it loads multiprocessing
-
         raise RenderingLost(
             f"`{name}` did not render {path}: it {death_of(result.returncode)}; run the command "
             "again"

@@ -10,11 +10,11 @@ from typing import ClassVar
 import attrs
 
 from kactors.checking.operation import Operation
-from kactors.cluster.simulated import SimulatedCluster
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Evidence
 from kactors.interpreter import classes
 from kactors.scenario.runner.ground_truth import GroundTruth
+lazy from kactors.cluster.simulated import SimulatedCluster
 
 
 @classes.frozen
@@ -49,7 +49,7 @@ class Scene:
         evidence: what the checks need for a pass.
     """
 
-    cluster: SimulatedCluster
+    cluster: "SimulatedCluster"
     truth: GroundTruth
     report: Callable[[Finding], None]
     core: Sequence[str]

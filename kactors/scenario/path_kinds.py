@@ -5,6 +5,9 @@ import re
 from pathlib import Path
 from typing import Final
 
+lazy from kactors.scenario.yaml_format import is_scenario_file
+lazy from kactors.wire.documents import decoded
+
 STDIN: Final = Path("-")
 
 
@@ -14,9 +17,6 @@ def is_release(path: Path) -> bool:
         return path.is_dir()
     if path == STDIN or path.is_dir() or path.is_fifo():
         return True
-    from kactors.scenario.yaml_format import is_scenario_file  # most scenarios are Python
-    from kactors.wire.documents import decoded
-
     if not path.is_file() or is_scenario_file(path):
         return False
     if path.suffix.lower() in {".yaml", ".yml", ".json", ".tgz"} or path.name == "Kustomization":

@@ -20,12 +20,11 @@ from kactors.api.behaviour_annotations import POD_KEYS, POD_TEXTS
 from kactors.cluster.knobs import KNOBS, Knob
 from kactors.faults.when import TRIGGERS
 from kactors.interpreter import classes
-from kactors.interpreter.exports import loaded_names
 from kactors.scenario.assertions.predicates import Predicate
-from kactors.scenario.oracles import ORACLES
 from kactors.scenario.reference_texts import BEHAVIOURS, EVERYWHERE, EXAMPLES, OTHERWISE, WORDS
 from kactors.scenario.script.steps import ScriptStep
 from kactors.transport.latency import LATENCIES
+lazy from kactors.scenario.oracles import ORACLES
 
 #: A parameter that so many entries of a topic describe alike is described once in the manual.
 _RECURRING_MIN: Final = 5
@@ -97,9 +96,10 @@ _UNITS: Final = (
 
 def public_subclasses(*bases: type) -> Iterator[tuple[str, Any]]:
     """Yield the concrete subclasses that scenarios can import, with their names."""
-    for name, value in sorted(loaded_names(names).items(), key=lambda item: item[0].lower()):
+    for name in sorted(names.__all__, key=str.lower):
+        value = vars(names)[name]  # steps and predicates are not lazy, and others need not load
         is_subclass = isinstance(value, type) and issubclass(value, bases)
-        if is_subclass and not name.startswith("_") and not inspect.isabstract(value):
+        if is_subclass and not inspect.isabstract(value):
             yield name, value
 
 

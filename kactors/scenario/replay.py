@@ -28,6 +28,10 @@ from kactors.scenario.scenario import Scenario
 from kactors.scenario.token import stable_repr
 from kactors.search.job_files import split_selector
 from kactors.search.user_code import Reference
+lazy from kactors.images import load_images
+lazy from kactors.scenario.yaml_format import NoYamlForm
+lazy from kactors.scenario.yaml_format.files import Replay, ScenarioDocument, document_text
+lazy from kactors.search.dask_workers import original_path
 
 #: The marker that begins the last section of a replay file.
 MARK: Final = "# -- as it was run "
@@ -61,8 +65,6 @@ def replay_source(
     elif text := _yaml_replay(loaded, scenario, seed, why, reference=reference):
         return text
     else:
-        from kactors.search.dask_workers import original_path
-
         path = str(original_path(loaded.path.absolute()))
         original, earlier_end = _LOADS_YAML.format(about=loaded.about, path=path), ""
     changes = {
@@ -73,10 +75,10 @@ def replay_source(
         or (field.name == "images" and scenario.image_paths)
         or f"\n    {field.name}=" in earlier_end  # that end is replaced
     }
-    known = vars(kactors.scenario)  # other names are the file's own
+    known = set(kactors.scenario.__all__)  # other names are the file's own
     symbols = symtable(original, str(loaded.path), "exec")
     # The end must not import a name that the file has given to a class or a function of its own.
-    shadowed = known.keys() & {child.get_name() for child in symbols.get_children()}
+    shadowed = known & {child.get_name() for child in symbols.get_children()}
     defined = {*known, *symbols.get_identifiers()} - shadowed
     shown = {name: _field_source(name, value, before, defined) for name, value in changes.items()}
     known_objects = len(before.workload)
@@ -132,10 +134,6 @@ def _yaml_replay(
     loaded: LoadedScenario, scenario: Scenario, seed: int, why: str, *, reference: bool
 ) -> str:
     """Return a replay file in YAML; empty if the run has parts that only Python can express."""
-    from kactors.scenario.yaml_format import NoYamlForm
-    from kactors.scenario.yaml_format.files import Replay, ScenarioDocument, document_text
-    from kactors.search.dask_workers import original_path
-
     digest = images_digest(scenario) if scenario.images else ""
     replay = Replay(seed, build_id(), digest, reference or loaded.reference)
     original = loaded.original or str(original_path(loaded.path))
@@ -159,8 +157,6 @@ def images_digest(scenario: Scenario) -> str:
     Raises:
         ImageError: the images cannot be read.
     """
-    from kactors.images import load_images
-
     images = load_images(scenario.images)
     identities = sorted((image.names, image.digests[:1] or (str(image.size),)) for image in images)
     return f"sha256:{hashlib.sha256(repr(identities).encode()).hexdigest()}"
@@ -168,8 +164,6 @@ def images_digest(scenario: Scenario) -> str:
 
 def _with_own_folder(source: str, path: Path) -> str:
     """Return a scenario's source so that it finds the modules and files beside it from anywhere."""
-    from kactors.search.dask_workers import original_path
-
     sender = original_path(path)
     prelude = ""
     if next(modules_beside(path.parent), None) is not None:

@@ -9,7 +9,7 @@ from kactors.console.safe_output import NewFile, replace_files, warns_unwritten
 from kactors.console.terminal_text import shell_command
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
-from kactors.evidence.trace import Recorder
+from kactors.evidence.trace import Recorder, write_lines
 from kactors.scenario.campaigns.seed_runs import run_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import LoadedScenario
@@ -20,6 +20,10 @@ from kactors.search.campaign import Campaign
 from kactors.search.failure_files import FailureFiles
 from kactors.search.run_summary import Run
 from kactors.search.runner import Runner
+lazy from kactors.evidence.chrome import write_chrome
+lazy from kactors.scenario.chaos_manifests.reader import left_out_warnings, read_fault_file
+lazy from kactors.scenario.report import draw
+lazy from kactors.search.junit import as_junit
 
 
 def with_fault_plan(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, list[Notice]]:
@@ -28,8 +32,6 @@ def with_fault_plan(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, 
     Raises:
         InvalidScenario: the file contains no faults.
     """
-    from kactors.scenario.chaos_manifests.reader import left_out_warnings, read_fault_file
-
     scenario = loaded.scenario
     try:
         fault_file = read_fault_file(
@@ -72,16 +74,12 @@ def save_failure(loaded: LoadedScenario, outcome: Outcome, files: FailureFiles) 
     """Write the replay file and the report of a failed run; return the replay file."""
     if not outcome.new_violations:
         return None
-    from kactors.scenario.report import draw  # only failures need it
-
     run = run_of(loaded, outcome).until_it_fails(outcome.acceptance).by_failure()[-1]
     return files.write(attrs.evolve(run, page=draw(outcome)))
 
 
 def junit_of(loaded: LoadedScenario, outcome: Outcome, saved: Path | None) -> str:
     """Return a run as JUnit XML; ``saved`` is its replay file."""
-    from kactors.search.junit import as_junit  # few runs need it
-
     campaign, again = Campaign(acceptance=outcome.acceptance), outcome.again
     if saved and outcome.command:
         again = shell_command("kactors", "replay", saved)
@@ -91,9 +89,6 @@ def junit_of(loaded: LoadedScenario, outcome: Outcome, saved: Path | None) -> st
 
 def write_trace(recorder: Recorder, path: Path) -> None:
     """Write the messages of a run: for Perfetto if the name ends in .json, else as JSON lines."""
-    from kactors.evidence.chrome import write_chrome
-    from kactors.evidence.trace import write_lines
-
     writer = write_chrome if path.suffix == ".json" else write_lines
     with warns_unwritten(path):
         replace_files([NewFile(path, partial(writer, recorder.records))])

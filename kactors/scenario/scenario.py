@@ -22,12 +22,13 @@ Terms:
 import os
 from collections.abc import Collection, Iterable, Sequence
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any, Final, Literal
+from typing import Any, Final, Literal
 
 import attrs
 
 from kactors.api.objects import Object
 from kactors.api.redaction import redacted
+from kactors.cluster.addresses import ADMIN_HOST
 from kactors.cluster.custom_components import (
     CustomPlugin,
     CustomProgram,
@@ -39,7 +40,6 @@ from kactors.cluster.custom_controllers import (
     controller_hosts,
     custom_controllers,
 )
-from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.topology import Topology
 from kactors.faults.checks import as_call
 from kactors.faults.errors import InvalidFaultError, UnknownHostError
@@ -49,9 +49,7 @@ from kactors.interpreter import classes
 from kactors.runtime.sim.timing import TIMINGS, TimingName
 from kactors.scenario.application_clients import Clients
 from kactors.scenario.assertions.goals import Goal
-from kactors.scenario.behaviour_checks import check_behaviours
 from kactors.scenario.clients import ApiClients, Calls
-from kactors.scenario.detail import at_needed_detail, with_drawn_knobs
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.load.kinds import Listers, Load, Watchers, Writers
 from kactors.scenario.places import Places
@@ -60,7 +58,13 @@ from kactors.scenario.script.steps import Apply, object_tuple, step_text
 from kactors.scenario.size_limits import check_sizes
 from kactors.scenario.storms.storm import Storm, controller_faults
 from kactors.scenario.targets import LEADERS, POD, Targets
-from kactors.scenario.zones import (
+lazy from kactors.images import Image
+lazy from kactors.scenario.behaviour_checks import check_behaviours
+lazy from kactors.scenario.detail import at_needed_detail, with_drawn_knobs
+lazy from kactors.scenario.runner.outcome import Outcome
+lazy from kactors.scenario.runner.run import Options, run
+lazy from kactors.scenario.storms.outages import Moment
+lazy from kactors.scenario.zones import (
     can_grow,
     condition_of_hosts,
     for_each_host,
@@ -68,11 +72,6 @@ from kactors.scenario.zones import (
     names_nodes_of,
     zones_of,
 )
-
-if TYPE_CHECKING:
-    from kactors.images import Image
-    from kactors.scenario.runner.outcome import Outcome
-    from kactors.scenario.storms.outages import Moment
 
 __all__ = ["POD", "ROLES", "Budget", "Core", "Scenario"]
 
@@ -106,9 +105,6 @@ def _image_tuple(images: Any) -> "tuple[str | Image, ...]":
 def _path_or_image(source: object) -> "str | Image":
     if isinstance(source, str | bytes | os.PathLike):
         return os.fsdecode(source)
-    # Imported here, so that a scenario without real images does not load their package.
-    from kactors.images import Image
-
     if not isinstance(source, Image):
         raise InvalidScenario(
             f"images has {source!r}: give paths of archives or folders, such as ('images.tar',), "
@@ -150,8 +146,6 @@ def _choice_validator(*choices: str) -> Any:
 
 def _moment_of(step: AnyStep, nodes: Collection[str]) -> "Moment":
     """Return the time of a step and the node that it affects, so that a storm can aim at both."""
-    from kactors.scenario.storms.outages import Moment
-
     # Steps such as `Drain` have a ``node``; steps on any object, such as `Delete`, have a ``name``.
     for field in ("node", "name"):
         name = getattr(step, field, "")
@@ -347,8 +341,6 @@ class Scenario:
             InvalidTopology, InvalidScenario: the cluster or the scenario is contradictory.
             GoalRaised: the predicate of a goal has raised an exception, which ends the run.
         """
-        from kactors.scenario.runner.run import Options, run  # which imports this module
-
         outcome, _trace = run(self, seed, Options(keep_going=keep_going, reference=reference))
         return outcome
 

@@ -4,7 +4,7 @@ Only what a run would reach counts: ``maxReplicas``, ``completions`` and timeout
 """
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.api.errors import MalformedQuantity
 from kactors.api.objects import Object
@@ -13,9 +13,7 @@ from kactors.api.quantity import value as quantity_value
 from kactors.cluster.topology import Topology
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.script.steps import Patch, Scale
-
-if TYPE_CHECKING:
-    from kactors.scenario.scenario import Scenario
+lazy from kactors.scenario.scenario import Scenario
 
 #: Pods beyond those for which the nodes have room. The scheduler tries each again and again.
 _PENDING_MAX: Final = 5_000

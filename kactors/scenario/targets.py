@@ -8,17 +8,21 @@ from collections.abc import Iterator
 from difflib import get_close_matches
 from functools import partial
 from itertools import product
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
 from kactors.api.errors import MalformedSelector, UnknownKind
 from kactors.api.objects import field
-from kactors.api.registry import REGISTRY
-from kactors.cluster.addresses import APISERVER, ETCD
-from kactors.cluster.components import CONTROLLER_MANAGER, KUBELET, SCHEDULER
+from kactors.cluster.addresses import (
+    ADMIN_HOST,
+    APISERVER,
+    CONTROLLER_MANAGER,
+    ETCD,
+    KUBELET,
+    SCHEDULER,
+)
 from kactors.cluster.pod_query import SLASH, PodQuery
-from kactors.cluster.simulated import ADMIN_HOST
 from kactors.faults.checks import name_tuple
 from kactors.faults.fault import PEER, SYMBOL, Fault
 from kactors.faults.plan import FaultPlan
@@ -33,9 +37,9 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.known_objects import WORKLOADS
 from kactors.scenario.script.etcd_steps import AnyStep, EtcdStep
 from kactors.scenario.script.steps import Delete, Exec, Patch, RollBack, Scale, SetImage, step_text
-
-if TYPE_CHECKING:
-    from kactors.scenario.scenario import Scenario
+lazy from kactors.api.registry import REGISTRY
+lazy from kactors.faults.message import Drop, Hold
+lazy from kactors.scenario.scenario import Scenario
 
 #: The roles of control plane nodes, each with the component that leads there.
 LEADERS: Final = {"@controllers": CONTROLLER_MANAGER, "@leader": ETCD, "@scheduler": SCHEDULER}
@@ -252,8 +256,6 @@ class Targets:
 
     def _between_components(self, fault: Any) -> Iterator[Fault]:
         """Yield faults of messages, because a rule of a link would strike the whole hosts."""
-        from kactors.faults.message import Drop, Hold
-
         if ADMIN_HOST in fault.hosts():
             raise _misplaced(ADMIN_HOST, "outside of the cluster: cut it off from whole hosts")
         if fault.kind == "Isolate":

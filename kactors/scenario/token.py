@@ -26,6 +26,7 @@ from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import UnknownToken
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.storms.storm import storm_fault_names
+lazy from kactors.scenario.storms.selection import with_only_faults
 
 __all__ = ["Token", "digest_of", "token_for", "with_fault_names"]
 
@@ -79,8 +80,6 @@ class Token:
 
     def applied_to(self, scenario: Scenario) -> Scenario:
         """Return a file's scenario with the seeds, faults, detail and timing of this run."""
-        from kactors.scenario.storms.selection import with_only_faults
-
         timing = None if self.timing == "ideal" else self.timing
         reseeded = attrs.evolve(scenario, later_seeds=self.later_seeds, timing=timing)
         reseeded = reseeded.as_saved(self.seed)

@@ -1,7 +1,7 @@
 """Replaces the names of zones in the steps, calls and goals of a scenario by their hosts."""
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import attrs
 
@@ -11,9 +11,7 @@ from kactors.faults.zones import Zones, hosts_of
 from kactors.scenario.assertions.absence import Gone
 from kactors.scenario.assertions.predicates import AllOf, Predicate, with_leaves
 from kactors.scenario.errors import InvalidScenario
-
-if TYPE_CHECKING:
-    from kactors.scenario.scenario import Scenario
+lazy from kactors.scenario.scenario import Scenario
 
 
 def zones_of(topology: Topology, hosts: Sequence[str]) -> dict[str, tuple[str, ...]]:

@@ -7,16 +7,13 @@ Source: kubernetes staging/src/k8s.io/api/scheduling/v1alpha3/types.go.
 """
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
 
 from kactors.scheduler.framework.cycle_state import Handle
 from kactors.scheduler.group_cycle import GroupCycle, Trial, domains_of, preemption_for
 from kactors.scheduler.plugins.default_preemption import DefaultPreemption
 from kactors.scheduler.pod_groups import GroupTree
 from kactors.scheduler.pod_info import PodInfo
-
-if TYPE_CHECKING:
-    from kactors.scheduler.schedule_one import SchedulingAttempt
+lazy from kactors.scheduler.schedule_one import SchedulingAttempt
 
 #: The groups that have a place in the cache, in the order in which they got it.
 _Placed = dict[GroupCycle, Trial]

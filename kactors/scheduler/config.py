@@ -16,6 +16,7 @@ from kactors.interpreter import classes
 from kactors.scheduler.config_validation import API_VERSION, check_configuration
 from kactors.scheduler.errors import ConfigurationError
 from kactors.scheduler.extender import Extender
+lazy from kactors.scheduler.config_documents import KIND, configuration_in
 
 
 @classes.frozen
@@ -148,8 +149,6 @@ class SchedulerConfig:
         Raises:
             ConfigurationError: the kind or version is wrong, or a setting is not supported.
         """
-        from kactors.scheduler.config_documents import KIND, configuration_in
-
         config = configuration_in([config]) or config
         wanted = (API_VERSION, KIND)
         actual = (config.get("apiVersion"), config.get("kind"))

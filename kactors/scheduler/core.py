@@ -43,6 +43,7 @@ from kactors.scheduler.queue.hints import Hints
 from kactors.scheduler.queue.nominator import Nominator
 from kactors.scheduler.queue.scheduling_queue import SchedulingQueue
 from kactors.scheduler.schedule_one import ScheduleOne, SchedulingAttempt
+lazy from kactors.scheduler.vector.algorithm import VectorAlgorithm
 
 
 class SchedulerCore:
@@ -113,8 +114,6 @@ class SchedulerCore:
         if vector is None:
             self.algorithm = GrowingAlgorithm(self.cache, percentage, ties)
         elif vector:
-            from kactors.scheduler.vector.algorithm import VectorAlgorithm
-
             self.algorithm = VectorAlgorithm(self.cache, percentage, ties)
         else:
             self.algorithm = ScalarAlgorithm(percentage, ties)

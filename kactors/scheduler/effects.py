@@ -4,13 +4,9 @@ The algorithm, the queue and the plugins return effects instead of using I/O. Th
 actor, a benchmark, a test) executes them and reports the results.
 """
 
-from typing import TYPE_CHECKING
-
 from kactors.api.objects import Object
 from kactors.scheduler.record import record
-
-if TYPE_CHECKING:
-    from kactors.scheduler.extenders import ExtenderRequest
+lazy from kactors.scheduler.extenders import ExtenderRequest
 
 
 @record

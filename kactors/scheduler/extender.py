@@ -3,13 +3,9 @@
 Source: kubernetes pkg/scheduler/apis/config/types.go (``Extender``).
 """
 
-from typing import TYPE_CHECKING
-
 from kactors.api.objects import Object
 from kactors.interpreter import classes
-
-if TYPE_CHECKING:
-    from kactors.scheduler.pod_info import PodInfo
+lazy from kactors.scheduler.pod_info import PodInfo
 
 
 @classes.frozen(kw_only=True)

@@ -10,7 +10,7 @@ import base64
 import json
 import ssl
 from collections.abc import Generator, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import urlsplit
 
 from kactors.api.objects import Object
@@ -23,10 +23,8 @@ from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.plugins.victims import Candidate, Victims
 from kactors.scheduler.pod_info import PodInfo
 from kactors.transport.streams import StreamError, StreamNetwork
-
-if TYPE_CHECKING:
-    from kactors.transport.http.client import HttpClient
-
+lazy from kactors.transport.http.client import HttpClient
+lazy from kactors.transport.http.messages import MalformedMessage
 
 #: An extender scores from 0 to 10, a plugin to 100.
 _SCALE: Final = 10
@@ -222,8 +220,6 @@ class ExtenderClient:
         Raises:
             ExtenderFailed: no response arrived, or it is an error.
         """
-        from kactors.transport.http.messages import MalformedMessage
-
         extender = question.extender
         url = f"{extender.url_prefix}/{question.verb.lstrip('/')}"
         body = json.dumps(question.body).encode()
@@ -244,8 +240,6 @@ class ExtenderClient:
             raise ExtenderFailed(f"the answer of {url} is no JSON: {problem}") from problem
 
     def _client_for(self, extender: Extender) -> "HttpClient":
-        from kactors.transport.http.client import HttpClient
-
         client = self._clients.get(extender.url_prefix)
         if client is None:
             parts = urlsplit(extender.url_prefix)

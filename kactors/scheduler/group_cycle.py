@@ -8,7 +8,6 @@ Source: kubernetes pkg/scheduler/schedule_one_podgroup.go.
 """
 
 from collections.abc import Container, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING
 
 import attrs
 
@@ -28,9 +27,7 @@ from kactors.scheduler.plugins.victims import Candidate, best_candidate
 from kactors.scheduler.pod_groups import group_of
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.queue.nominator import QueuedPod
-
-if TYPE_CHECKING:
-    from kactors.scheduler.schedule_one import ScheduleOne, SchedulingAttempt
+lazy from kactors.scheduler.schedule_one import ScheduleOne, SchedulingAttempt
 
 Refusal = FitError | CycleError | Status
 

@@ -9,6 +9,7 @@ from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.node_info import ClusterSnapshot
 from kactors.scheduler.pod_info import PodInfo
+lazy from kactors.scheduler.vector.algorithm import VectorAlgorithm
 
 #: The plain algorithm tests so many nodes, in all attempts together, faster than numpy is loaded.
 PLAIN_NODES_MAX: Final = 300
@@ -31,8 +32,6 @@ class GrowingAlgorithm:
         if self._present is self._plain:
             self._tested += len(snapshot)
             if self._tested > PLAIN_NODES_MAX:
-                from kactors.scheduler.vector.algorithm import VectorAlgorithm
-
                 vector = VectorAlgorithm(self._cache, self._plain.percentage, self._chance)
                 vector.scalar.next_start = self._plain.next_start
                 self._present = vector

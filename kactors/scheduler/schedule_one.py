@@ -28,7 +28,7 @@ Source: kubernetes pkg/scheduler/schedule_one.go.
 
 from collections import deque
 from collections.abc import Callable, Generator, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
@@ -56,10 +56,9 @@ from kactors.scheduler.queue.events import ASSIGNED_POD_DELETE, Happening
 from kactors.scheduler.queue.nominator import Nominator, QueuedPod
 from kactors.scheduler.queue.scheduling_queue import SchedulingQueue
 from kactors.scheduler.record import record
-
-if TYPE_CHECKING:
-    from kactors.scheduler.plugins.gang_scheduling import GangScheduling
-
+lazy from kactors.scheduler.composite_cycle import CompositeCycle
+lazy from kactors.scheduler.group_cycle import GroupCycle
+lazy from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 
 #: The maximum length of an Event's message.
 NOTE_BYTES_MAX: Final = 1024
@@ -219,9 +218,6 @@ class ScheduleOne:
         self, framework: Framework, gangs: "GangScheduling", first: QueuedPod, now_ns: int
     ) -> list[SchedulingAttempt]:
         """Schedule the pods of a group, or of a composite group, together."""
-        from kactors.scheduler.composite_cycle import CompositeCycle
-        from kactors.scheduler.group_cycle import GroupCycle
-
         # A composite group is a tree of groups. A simple group is a tree with a single leaf.
         tree = gangs.tree_of(first.pod)
         cycles: dict[str, GroupCycle] = {}
@@ -282,8 +278,6 @@ class ScheduleOne:
         Args:
             nominated_node, effects: the result of the group's preemption; see `_Failure`.
         """
-        from kactors.scheduler.plugins.gang_scheduling import GangScheduling
-
         match cause:
             case FitError():
                 failure = _Failure(

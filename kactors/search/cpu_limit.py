@@ -7,6 +7,7 @@ from typing import Final
 
 from kactors.errors import KactorsError
 from kactors.search.error_locations import located
+lazy from kactors.runtime.sim.watchdog import Interrupter
 
 #: An exception that is raised while an object is finalised is lost: it is raised again after this.
 _AGAIN_S: Final = 0.2
@@ -34,8 +35,6 @@ def interrupted_after(
         seconds: the time until the error.
         timer: ``ITIMER_PROF`` for CPU time, ``ITIMER_REAL`` for real time.
     """
-    from kactors.runtime.sim.watchdog import Interrupter  # --help must not load the runtime
-
     interrupter = Interrupter()
     before = signal.signal(_SIGNALS[timer], lambda _, frame: interrupter.interrupt(error(), frame))
     signal.setitimer(timer, seconds, _AGAIN_S)

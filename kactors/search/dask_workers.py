@@ -17,12 +17,14 @@ from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final, Self
+lazy from multiprocessing import current_process
 
 import attrs
 
 from kactors.errors import KactorsError
 from kactors.search.job_files import split_selector, yaml_files_of
 from kactors.search.user_code import Reference
+lazy from kactors.search.workers import run_series
 
 _CONNECT_WITHIN_S: Final = 10
 #: Series that are queued at the workers for each core; the others wait here.
@@ -282,10 +284,6 @@ def _work(
     files: _Files,
 ) -> list[Any]:
     """Execute one series of jobs on a worker."""
-    from multiprocessing import current_process
-
-    from kactors.search.workers import run_series
-
     current_process().daemon = False  # or it may have no processes of its own
     with TemporaryDirectory() as folder:
         here = _with_copies(arguments, files.write_below(Path(folder, _MIRROR)))

@@ -7,12 +7,10 @@ half if most items are irrelevant.
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 #: Runs of a scenario that one shrinking may take, unless the user gives another number.
 RUNS_MAX: Final = 100
-
-T = TypeVar("T")
 
 
 def ddmin[T](items: Sequence[T], fails: Callable[[tuple[T, ...]], bool]) -> tuple[T, ...]:
@@ -74,7 +72,7 @@ class Search[CaseT, FoundT]:
         self.best, self.failure = case, failure
         return True
 
-    def drop(self, items: Sequence[T], rebuilt: Callable[[tuple[T, ...]], CaseT]) -> None:
+    def drop[T](self, items: Sequence[T], rebuilt: Callable[[tuple[T, ...]], CaseT]) -> None:
         """Remove unnecessary items; ``rebuilt`` returns the case with the given items."""
         ddmin(items, lambda remaining: self.tries(rebuilt(remaining)))
 

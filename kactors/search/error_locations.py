@@ -15,6 +15,7 @@ from typing import Final
 
 from kactors.console.plain_text import file_and_line
 from kactors.interpreter.source_files import is_foreign_file, is_standard
+lazy from kactors.forks.forked_process import users_lines
 
 #: The memory address in the default `repr` of an object, which differs from run to run.
 ADDRESS: Final = re.compile(r" at 0x[0-9a-fA-F]+(?=[>;,]| [^<>]*[<>])")
@@ -76,7 +77,4 @@ def users_line(problem: BaseException) -> str:
 
 
 def _users_lines(problem: BaseException) -> list[Line]:
-    # Imported late, because --help must not load the runtime.
-    from kactors.forks.forked_process import users_lines
-
     return [line for line in users_lines(problem) if not is_standard(line[0])]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
@@ -12,9 +12,7 @@ from kactors.console.safe_output import PRIVATE, note_private, replace_file, war
 from kactors.evidence.notice import short_digest
 from kactors.interpreter import classes
 from kactors.search.job_files import suffix_for
-
-if TYPE_CHECKING:
-    from kactors.search.run_summary import Run
+lazy from kactors.search.run_summary import Run
 
 _LONGEST: Final = 60
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from kactors.search.user_code import Reference
+lazy from kactors.wire.documents import MalformedDocument, read_documents
 
 YAML_SUFFIXES: Final = (".yaml", ".yml", ".json")
 #: The keys of a scenario whose values can be paths of manifests, without case and separators.
@@ -49,9 +50,6 @@ def yaml_files_of(argument: str) -> list[Path]:
 
     The list is empty if the argument is not such a file.
     """
-    # Every command imports this module, and `--help` should not wait for the YAML library.
-    from kactors.wire.documents import MalformedDocument, read_documents
-
     files: list[Path] = []
     with suppress(OSError, ValueError, MalformedDocument):  # the worker reports a broken file
         file, _ = split_selector(Path(argument))

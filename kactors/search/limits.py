@@ -12,6 +12,8 @@ from typing import Final
 
 from kactors.interpreter import classes
 from kactors.system import platforms
+lazy from kactors.programs.current import is_switching, outside_of_programs
+lazy from kactors.runtime.sim.watchdog import Interrupter
 
 #: The time after a limit in which the work that is under way can still finish.
 GRACE_S: Final = 3.0
@@ -78,10 +80,6 @@ class Limits:
         if min(self.until, self.until_cpu_s) == inf or current_thread() is not main_thread():
             yield
             return
-        # Only now, because --help must not load the runtime.
-        from kactors.programs.current import is_switching, outside_of_programs
-        from kactors.runtime.sim.watchdog import Interrupter
-
         overdrawn_s, interrupter = min(self.left_s, 0) - self.grace_s, Interrupter()
 
         def look(frame: FrameType | None) -> None:

@@ -10,7 +10,7 @@ from contextlib import closing, contextmanager
 from functools import partial
 from math import inf
 from time import sleep  # noqa: TID251 - a limit is real time, which no run sees
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import MORE_TIME
@@ -18,9 +18,8 @@ from kactors.search.display import Display
 from kactors.search.error_locations import users_line
 from kactors.search.limits import Limits, TimeUp
 from kactors.search.runner import Runner
-
-if TYPE_CHECKING:
-    from kactors.forks.stack_probe import StackProbe
+lazy from kactors.forks.forked_process import Copy
+lazy from kactors.forks.stack_probe import StackProbe
 
 #: The time after the first `TimeUp` by which it has been raised again.
 _STUCK_S: Final = 7.0
@@ -60,9 +59,6 @@ def killed_if_stuck(limits: Limits) -> Iterator[None]:
     if limits.until == inf:
         yield
         return
-    from kactors.forks.forked_process import Copy
-    from kactors.forks.stack_probe import StackProbe
-
     with closing(StackProbe()) as probe:
         overdue = Limits(until=limits.until + limits.grace_s)
         guard = Copy(partial(_kill_if_stuck, overdue, probe, os.getpid()))

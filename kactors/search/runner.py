@@ -26,7 +26,7 @@ from math import inf
 from pathlib import Path
 from threading import active_count  # noqa: TID251 - the threads of the command, outside of all runs
 from time import monotonic  # noqa: TID251 - how long a search takes, which no run sees
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import attrs
 
@@ -37,14 +37,11 @@ from kactors.evidence.verdict import MORE_TIME, Evidence, Judgement, judge
 from kactors.search.dask_workers import SchedulerLost, Workers
 from kactors.search.display import Display
 from kactors.search.limits import Limits, TimeUp
-
-if TYPE_CHECKING:
-    from kactors.forks.forked_process import Death
-    from kactors.search.campaign import Campaign
-    from kactors.search.journal import Journal
-    from kactors.search.workers import JobResult
-
-T = TypeVar("T")
+lazy from kactors.forks.forked_process import Death, in_copies
+lazy from kactors.search.campaign import Campaign
+lazy from kactors.search.inputs import with_inputs
+lazy from kactors.search.journal import Journal
+lazy from kactors.search.workers import JobResult, run_series
 
 #: Each core should get at least this many groups, so that all cores finish at about the same time.
 _GROUPS_EACH: Final = 4
@@ -242,8 +239,6 @@ class Runner(Limits):
 
         A job is taken only when a process is free. Closing the iterator kills those that run.
         """
-        from kactors.forks.forked_process import in_copies
-
         begun: dict[int, Job] = {}
 
         def functions() -> Iterator[Callable[[], Any]]:
@@ -278,7 +273,7 @@ class Runner(Limits):
             return most
         return max(1, min(most, runs // (_GROUPS_EACH * cores)))
 
-    def make_runs(
+    def make_runs[T](
         self,
         function: Callable[..., Iterable[T | Death]],
         groups: Iterable[Group],
@@ -312,13 +307,8 @@ class Runner(Limits):
         Raises:
             JournalError: the file of ``resume`` is not a journal.
         """
-        from kactors.search.workers import run_series  # a single run needs no multiprocessing
-
         journal = None
         if self.resume is not None:
-            from kactors.search.inputs import with_inputs
-            from kactors.search.journal import Journal  # cattrs takes long to import
-
             journal = Journal(self.resume, kind, options, self.display.say)
             # A saved result is valid only while the files that its run has read are unchanged. So
             # each result comes with the list of these inputs.

@@ -24,7 +24,7 @@ import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import Any, Protocol, Self, TypeAlias, TypeVar
+from typing import Any, Protocol, Self
 
 import attrs
 
@@ -32,8 +32,8 @@ from kactors.evidence.notice import Notice, as_finding, without_details
 from kactors.interpreter import classes
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.delta_debugging import Search
-
-ScheduleT = TypeVar("ScheduleT", bound=Hashable)
+lazy from kactors.runtime.statements import exception_fields
+lazy from kactors.search.fault_filter import with_only_faults
 
 
 class SubjectOutcome(Protocol):
@@ -65,11 +65,11 @@ class SubjectOutcome(Protocol):
 
 #: A function that takes a schedule. It returns a list of items that can be removed from it, such as
 #: its faults, and a function that builds the schedule with only some of these items.
-Parts: TypeAlias = Callable[
+type Parts[ScheduleT] = Callable[
     [ScheduleT], tuple[Sequence[Any], Callable[[tuple[Any, ...]], ScheduleT]]
 ]
 #: A function that takes a schedule, and returns simpler variants of it, the simplest first.
-Simpler: TypeAlias = Callable[[ScheduleT], Iterable[ScheduleT]]
+type Simpler[ScheduleT] = Callable[[ScheduleT], Iterable[ScheduleT]]
 
 
 class Subject[ScheduleT: Hashable, OutcomeT: SubjectOutcome](ABC):
@@ -119,8 +119,6 @@ class Subject[ScheduleT: Hashable, OutcomeT: SubjectOutcome](ABC):
         Raises:
             UnknownFault: the subject has no fault of one of the names.
         """
-        from kactors.search.fault_filter import with_only_faults  # which imports this module
-
         return with_only_faults(self, names)
 
     def signature(self, outcome: OutcomeT) -> Hashable:
@@ -135,9 +133,6 @@ class Subject[ScheduleT: Hashable, OutcomeT: SubjectOutcome](ABC):
         statement that has raised the violation, or else from its text without numbers and quoted
         values.
         """
-        # Imported late, so that --help does not have to load the runtime.
-        from kactors.runtime.statements import exception_fields
-
         violation, signature = outcome.violation, str(self.signature(outcome))
         text = violation_text(violation)
         if type(self).signature is Subject.signature:  # the subclass does not override it

@@ -27,6 +27,7 @@ from typing import Any, NamedTuple
 from kactors.console.plain_text import listed
 from kactors.errors import KactorsError
 from kactors.search.error_locations import with_callers
+lazy from kactors.runtime.user_modules import run_as_module
 
 
 class CannotLoad(KactorsError):
@@ -151,9 +152,6 @@ def _import_file(path: Path, *, afresh: bool) -> ModuleType:
     loaded_file = getattr(sys.modules.get(name), "__file__", None)
     if loaded_file and Path(loaded_file).resolve() == path and not afresh:
         return sys.modules[name]
-    # Imported late, so that --help does not have to load the runtime.
-    from kactors.runtime.user_modules import run_as_module
-
     return run_as_module(name, path, path.read_bytes())
 
 

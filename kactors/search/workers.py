@@ -11,18 +11,25 @@ from functools import partial
 from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
 from multiprocessing.util import register_after_fork
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from multiprocessing import forkserver, resource_tracker
 
 import attrs
 
-from kactors.interpreter.preloading import import_all, modules_on_demand
+from kactors.interpreter.preloading import import_all
 from kactors.search.dask_workers import DaskWorkers, Workers
 from kactors.system import platforms
 from kactors.system.signals import uninterrupted
-
-if TYPE_CHECKING:
-    from kactors.forks.forked_process import Death
-    from kactors.forks.stack_probe import OnUnfinished, StackProbe
+lazy from kactors.forks.forked_process import (
+    Death,
+    PipeClosed,
+    death_of,
+    end_with_parent,
+    leave_signals_to_parent,
+    receive,
+    send,
+)
+lazy from kactors.forks.stack_probe import OnUnfinished, StackProbe
 
 
 @attrs.frozen
@@ -80,8 +87,6 @@ def run_series[T](
     if isinstance(processes, DaskWorkers):
         yield from _run_on_remote_workers(function, series, processes, preload)
         return
-    from kactors.forks.stack_probe import StackProbe
-
     context: Any = multiprocessing.get_context("fork" if forks else "forkserver")
     import_all(preload if forks else ())
     waiting, probe = iter(series), StackProbe()
@@ -125,9 +130,7 @@ def run_series[T](
 
 def _ensure_fork_server(preload: Sequence[str]) -> None:
     """Start the server with Ctrl-C blocked, or it and new workers would print its traceback."""
-    from multiprocessing import forkserver, resource_tracker
-
-    forkserver.set_forkserver_preload([*preload, *modules_on_demand()])
+    forkserver.set_forkserver_preload([*preload, "kactors.interpreter.preloaded"])
     resource_tracker.ensure_running()  # first, because its start unblocks the signal
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
     try:
@@ -158,8 +161,6 @@ def _work(
     arguments: tuple[Any, ...],
 ) -> None:
     """Execute one series; runs in the worker."""
-    from kactors.forks.forked_process import end_with_parent, leave_signals_to_parent, send
-
     os.setpgrp()  # with the copies that it makes of itself, so that they end with it
     end_with_parent(silent.fileno(), group=True)
     leave_signals_to_parent()
@@ -170,8 +171,6 @@ def _work(
 
 def _collect_results(pipe: Connection, worker: _Worker) -> Iterator[JobResult[Any]]:
     """Yield one result; if the worker has died, yield a `Death` for each remaining job."""
-    from kactors.forks.forked_process import Death, PipeClosed, death_of, receive
-
     numbers = worker.numbers
     try:
         result = receive(pipe)

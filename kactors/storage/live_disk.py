@@ -8,7 +8,7 @@ import time  # noqa: TID251 - live only: measures the real disk
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, Self, TypeVar
+from typing import Final, Self
 
 from kactors.interpreter import classes
 from kactors.runtime.errors import ClosedResourceError
@@ -16,9 +16,6 @@ from kactors.runtime.functions import uninterruptible
 from kactors.runtime.live.backend import current_backend
 from kactors.storage.errors import DiskInUseError, DiskPathError, check_directory, check_path
 from kactors.system import platforms
-
-T = TypeVar("T")
-
 
 LOCK_NAME: Final = ".kactors-lock"
 
@@ -266,7 +263,7 @@ class LiveFile:
         if not 0 <= offset <= self._inode.size:
             raise ValueError(f"{self.name!r} has {self.size} bytes: nothing begins at {offset}")
 
-    async def _in_thread(self, function: Callable[[], T]) -> T:
+    async def _in_thread[T](self, function: Callable[[], T]) -> T:
         """Call a blocking function in a thread; the file is not closed meanwhile."""
         self._check_open()
         self._at_work += 1

@@ -23,6 +23,12 @@ from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 from typing import Any, Final, NamedTuple
+lazy import ctypes
+lazy import fcntl
+lazy import platform
+lazy import resource
+lazy from ctypes import c_size_t, c_void_p
+lazy from tempfile import TemporaryDirectory
 
 IS_LINUX: Final[bool] = sys.platform == "linux"
 
@@ -86,15 +92,11 @@ def why_unsupported() -> str:
 
 def description() -> str:
     """Return the names of the system and the processor, such as "macOS on arm64"."""
-    import platform
-
     return f"{platform.system().replace('Darwin', 'macOS')} on {platform.machine()}"
 
 
 def processor() -> str:
     """Return the kind of processor as Linux names it, such as "x86_64" or "aarch64"."""
-    import platform
-
     return platform.machine().replace("arm64", "aarch64")
 
 
@@ -116,8 +118,6 @@ def raise_open_files_limit(needed: int = 0) -> None:
     """
     wanted = _OPEN_FILES if sys.platform == "darwin" else needed
     if wanted:
-        import resource
-
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         wanted = wanted if hard == resource.RLIM_INFINITY else min(hard, wanted)
         if soft != resource.RLIM_INFINITY and soft < wanted:
@@ -205,15 +205,11 @@ def epoll_interests(descriptor: int) -> list[tuple[int, int]]:
 
 def back_with_huge_pages(addresses: range) -> None:
     """Ask Linux to back addresses with huge pages; if it cannot, the pages stay as they are."""
-    from ctypes import c_size_t, c_void_p
-
     _libc().madvise(c_void_p(addresses.start), c_size_t(len(addresses)), _MADV_COLLAPSE)
 
 
 @cache
 def _libc() -> Any:
-    import ctypes
-
     return ctypes.CDLL(None)
 
 
@@ -241,7 +237,7 @@ class ProcessState(NamedTuple):
 def process_state(pid: int) -> ProcessState | None:
     """Return the state of a process; None if it has ended or may not be inspected."""
     if not IS_LINUX:
-        import psutil
+        import psutil  # noqa: PLC0415 - only macOS has it, so `preload` must not meet it
 
         try:
             process = psutil.Process(pid)
@@ -272,7 +268,7 @@ def all_processes() -> dict[int, ProcessState]:
     if IS_LINUX:
         pids = [int(folder.name) for folder in _PROC.glob("[0-9]*")]
     else:
-        import psutil
+        import psutil  # noqa: PLC0415 - only macOS has it, so `preload` must not meet it
 
         pids = psutil.pids()
     return {pid: state for pid in pids if (state := process_state(pid))}
@@ -354,8 +350,6 @@ def kill_on_input(descriptor: int, owner: int) -> None:
     Linux sends SIGKILL itself. macOS can only send SIGIO, whose handler has to wait until a call
     into a C extension has returned.
     """
-    import fcntl
-
     fcntl.fcntl(descriptor, fcntl.F_SETOWN, owner)
     if sys.platform == "linux":
         fcntl.fcntl(descriptor, fcntl.F_SETSIG, signal.SIGKILL)
@@ -396,8 +390,6 @@ def sync_data(descriptor: int) -> None:
 def sync_file(descriptor: int) -> None:
     """Wait until a file or a directory survives a power failure, with all its metadata."""
     if sys.platform == "darwin":  # its fsync leaves the data in the cache of the drive
-        import fcntl
-
         try:
             fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
         except OSError as error:
@@ -441,8 +433,6 @@ def unix_address(path: Path) -> Iterator[str]:
         finally:
             os.close(folder)
     else:
-        from tempfile import TemporaryDirectory
-
         with TemporaryDirectory(dir="/tmp") as short:  # TMPDIR may be too long itself
             link = Path(short, "folder")
             link.symlink_to(path.parent.resolve())

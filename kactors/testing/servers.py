@@ -9,14 +9,13 @@ import sys
 import sysconfig
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from urllib.parse import quote
 
 from kactors.programs.command import added_search_path
 from kactors.programs.errors import ProgramError
-
-if TYPE_CHECKING:
-    from kactors.actors import World
+lazy from kactors.actors import World
+lazy from kactors.programs.native.prepared_disks import NEXT_STEP, prepare_disk
 
 _DEBIAN_POSTGRES: Final = Path("/usr/lib/postgresql")
 _POSTGRES_PORT: Final = 5432
@@ -64,8 +63,6 @@ def add_postgres(
     Raises:
         ProgramError: PostgreSQL is not installed or does not start, or the migration has failed.
     """
-    from kactors.programs.native.prepared_disks import prepare_disk  # slow to import
-
     programs = _postgres_programs()
     server = {**_POSTGRES_SETTINGS, **(settings or {})}
     url = f"postgresql://{quote(user, safe='')}@{_address(name, server)}/{quote(database, safe='')}"
@@ -127,8 +124,6 @@ def _address(host: str, settings: Mapping[str, object]) -> str:
 
 def _beside_postgres(programs: Path, options: Sequence[str], commands: Sequence[str]) -> str:
     """Return a script that runs commands while the server is up, with the test's Python."""
-    from kactors.programs.native.prepared_disks import NEXT_STEP
-
     pg_ctl = shlex.join((*_AS_NOBODY, f"{programs}/pg_ctl", "--silent", "-D", _POSTGRES_DATA))
     folders = (sysconfig.get_path("scripts"), str(programs))
     lines = (

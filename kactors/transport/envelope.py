@@ -15,10 +15,9 @@ response to its previous life for the response to a new request.
 
 from collections.abc import Callable, Set
 from enum import IntEnum
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
-if TYPE_CHECKING:
-    from kactors.runtime.interface import Nursery
+lazy from kactors.runtime.interface import Nursery
 
 
 class Address(NamedTuple):

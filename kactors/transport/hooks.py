@@ -3,15 +3,12 @@
 from collections import Counter
 from collections.abc import Callable
 from enum import Enum, auto
-from typing import TYPE_CHECKING
 
 import attrs
 
 from kactors.interpreter import classes
 from kactors.transport.envelope import Envelope
-
-if TYPE_CHECKING:
-    from kactors.transport.link import Link
+lazy from kactors.transport.link import Link
 
 
 class Verdict(Enum):

@@ -23,7 +23,7 @@ from collections import deque
 from collections.abc import Callable
 from enum import Enum, auto
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.envelope import Address, Envelope, Kind
@@ -31,9 +31,7 @@ from kactors.transport.link import Link
 from kactors.transport.link_rule import OVERHEAD_BYTES, OwnedRule
 from kactors.transport.retransmission import pauses_ns, transit_ns
 from kactors.transport.streams.sim.flow import PACKET_BYTES
-
-if TYPE_CHECKING:
-    from kactors.transport.sim import Route, SimNetwork
+lazy from kactors.transport.sim import Route, SimNetwork
 
 #: Links key their random streams by the kind of a message; this is that of packets without data.
 _CONTROL: Final = 70

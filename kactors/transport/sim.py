@@ -22,7 +22,7 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from kactors.evidence.digest import Digest
 from kactors.evidence.trace import Level, Recorder, Value
@@ -35,9 +35,7 @@ from kactors.transport.link import HELD, LatencyOf, Link, LinkRules
 from kactors.transport.losses import BURST_BYTES_MAX, BURST_MAX
 from kactors.transport.streams.sim.network import SimStreamNetwork
 from kactors.transport.streams.sim.tcp_stack import TcpNetwork
-
-if TYPE_CHECKING:
-    from kactors.transport.message_flows import MessageFlows
+lazy from kactors.transport.message_flows import MessageFlows
 
 _REQUEST: Final = int(Kind.REQUEST)
 _ANSWERS: Final = frozenset({Kind.REPLY, Kind.FAILURE})

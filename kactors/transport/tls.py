@@ -11,9 +11,13 @@ from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
+lazy from cryptography import x509
+lazy from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+lazy from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
+lazy from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from kactors.transport.errors import (
     CertificateExpiredError,
@@ -25,10 +29,6 @@ from kactors.transport.errors import (
     TlsError,
     TlsFailed,
 )
-
-if TYPE_CHECKING:  # only a program that reads certificates needs this library
-    from cryptography import x509
-    from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 
 HOST_URI: Final = "kactors://"
 """The scheme of a subject alternative name that names a host by URI."""
@@ -264,9 +264,6 @@ def load_key(path: Path, *, belongs_to: x509.Certificate | None) -> PrivateKeyTy
         CertificateFileError: the file is missing, unreadable, or holds something else.
         CertificateMismatchError: the key does not belong to the certificate.
     """
-    from cryptography.exceptions import UnsupportedAlgorithm
-    from cryptography.hazmat.primitives.serialization import load_pem_private_key
-
     try:
         key = load_pem_private_key(_read_certificate_file(path), password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
@@ -283,8 +280,6 @@ def load_key(path: Path, *, belongs_to: x509.Certificate | None) -> PrivateKeyTy
 
 def load_certificates(path: Path) -> list[x509.Certificate]:
     """Return all certificates in a PEM file; see `load_certificate`."""
-    from cryptography import x509
-
     try:
         return x509.load_pem_x509_certificates(_read_certificate_file(path))
     except ValueError as error:
@@ -314,8 +309,6 @@ def _check_time(path: Path, certificate: x509.Certificate, now: datetime) -> Non
 def _check_issuer(
     path: Path, certificate: x509.Certificate, ca: Path, authorities: list[x509.Certificate]
 ) -> None:
-    from cryptography.exceptions import InvalidSignature
-
     for authority in authorities:
         with suppress(ValueError, TypeError, InvalidSignature):
             certificate.verify_directly_issued_by(authority)
@@ -327,8 +320,6 @@ def _check_issuer(
 
 
 def _check_host(path: Path, certificate: x509.Certificate, host: str) -> None:
-    from cryptography import x509
-
     names: list[str] = []
     try:
         extension = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName)

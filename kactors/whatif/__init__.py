@@ -6,17 +6,13 @@ Example:
     print(prod.explain("shop/web-7"))
 """
 
-from typing import TYPE_CHECKING
-
 from kactors.api.dumps.errors import BadDump as BadDump
 from kactors.api.dumps.errors import UnknownObject as UnknownObject
 from kactors.api.dumps.errors import WhatIfError as WhatIfError
-from kactors.interpreter.exports import export_on_demand
+from kactors.interpreter.exports import declare_exports
 from kactors.whatif.cluster import DumpedCluster as DumpedCluster
 from kactors.whatif.cluster import load as load
 from kactors.whatif.table import Table as Table
+lazy from kactors.api.dumps.dump import Dump as Dump
 
-if TYPE_CHECKING:
-    from kactors.api.dumps.dump import Dump as Dump
-else:
-    export_on_demand(__name__)
+declare_exports(globals())

@@ -10,9 +10,9 @@ from collections.abc import Iterator, Mapping
 from kactors.api.dumps.dump import Dump
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field, replaced
+from kactors.api.pods import claim_names
 from kactors.api.validation.core import SYSTEM_PRIORITIES
 from kactors.console.plain_text import listed
-from kactors.controllers.resourceclaim import claim_names
 from kactors.scheduler.pod_groups import group_named_by
 
 

@@ -26,12 +26,14 @@ from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.framework.framework import Registry
 from kactors.whatif.comparison import Arrangement, arrangement_of, compared, rearranged
 from kactors.whatif.explanation import explained
-from kactors.whatif.fitting import added, count_fitting
-from kactors.whatif.removal import drained, evicted, lost, removable_nodes
 from kactors.whatif.reports import DrainReport, EvictionReport, FitReport, LoadReport, OutageReport
 from kactors.whatif.selection import find_pod
-from kactors.whatif.simulation import Progress
 from kactors.whatif.table import Table
+lazy from kactors.whatif.capacity import load_report
+lazy from kactors.whatif.fitting import added, count_fitting
+lazy from kactors.whatif.metrics import read_metrics
+lazy from kactors.whatif.removal import drained, evicted, lost, removable_nodes
+lazy from kactors.whatif.simulation import Progress
 
 #: For a cluster with more nodes or pods than these, `lose` and `drain` only estimate the times.
 _NODES_MAX: Final = 200
@@ -166,9 +168,6 @@ class DumpedCluster:
             WhatIfError: the metrics cannot be used, or a size is impossible.
             OSError: a file cannot be read.
         """
-        from kactors.whatif.capacity import load_report
-        from kactors.whatif.metrics import read_metrics
-
         rates = read_metrics(*metrics, seconds=period_s) if metrics else None
         return load_report(self.dump, rates, masters=masters, cores=cores, memory_gib=memory_gib)
 

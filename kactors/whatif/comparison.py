@@ -19,11 +19,11 @@ from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.requirements import ZONE
 from kactors.whatif.assumptions import Assumptions
-from kactors.whatif.budgets import belongs_to_node, is_over, owner_kind
 from kactors.whatif.scheduling import place, released, scheduler_of, unattempted
 from kactors.whatif.selection import workload_of
 from kactors.whatif.storage import free_devices
 from kactors.whatif.table import Table
+lazy from kactors.whatif.budgets import belongs_to_node, is_over, owner_kind
 
 
 @attrs.frozen

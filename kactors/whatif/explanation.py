@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from math import ceil, floor
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
@@ -26,9 +26,7 @@ from kactors.whatif.comparison import requested_on
 from kactors.whatif.scheduling import Placement, place, released, scheduler_factory, unattempted
 from kactors.whatif.storage import free_devices
 from kactors.whatif.table import Table
-
-if TYPE_CHECKING:
-    from kactors.whatif.cluster import DumpedCluster
+lazy from kactors.whatif.cluster import DumpedCluster
 
 #: The highest priority that users' classes may have.
 _HIGHEST: Final = 1_000_000_000

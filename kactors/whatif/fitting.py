@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.api.dumps.errors import WhatIfError
 from kactors.api.meta import key_of, name_of, uid_of
@@ -22,9 +22,7 @@ from kactors.whatif.storage import bound_at_once, with_new_claims
 from kactors.whatif.table import Table
 from kactors.whatif.trial import Trial
 from kactors.whatif.workloads import WORKLOADS, expand, with_defaults
-
-if TYPE_CHECKING:
-    from kactors.whatif.cluster import DumpedCluster
+lazy from kactors.whatif.cluster import DumpedCluster
 
 #: Maximum pods that are counted.
 _COUNT_MAX: Final = 10_000

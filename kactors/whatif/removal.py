@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
@@ -34,9 +34,7 @@ from kactors.whatif.selection import find_pod, is_master, nodes_of, pods_on
 from kactors.whatif.simulation import Progress
 from kactors.whatif.table import Table
 from kactors.whatif.trial import Trial
-
-if TYPE_CHECKING:
-    from kactors.whatif.cluster import DumpedCluster
+lazy from kactors.whatif.cluster import DumpedCluster
 
 _SAFE: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 

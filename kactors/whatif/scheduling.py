@@ -12,7 +12,7 @@ cluster: it deletes preempted pods at once, and recreates those that have a cont
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
@@ -28,11 +28,9 @@ from kactors.scheduler.effects import EvictPod, PatchPodStatus
 from kactors.scheduler.framework.framework import Registry
 from kactors.scheduler.schedule_one import SchedulingAttempt
 from kactors.whatif.assumptions import Assumptions
-from kactors.whatif.budgets import is_over
 from kactors.whatif.storage import free_devices, use_capacity
-
-if TYPE_CHECKING:
-    from kactors.whatif.cluster import DumpedCluster
+lazy from kactors.whatif.budgets import is_over
+lazy from kactors.whatif.cluster import DumpedCluster
 
 #: `scheduler_of`, with some of its arguments already given.
 SchedulerFactory = Callable[..., SchedulerCore]

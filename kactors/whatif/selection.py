@@ -6,8 +6,8 @@ from kactors.api.dumps.dump import Dump
 from kactors.api.dumps.errors import UnknownObject
 from kactors.api.meta import labels_of, name_of, namespace_of, owner_of_controller
 from kactors.api.objects import Object
-from kactors.controllers.endpointslice.zone_hints import CONTROL_PLANE_LABELS
-from kactors.whatif.budgets import movable_pods
+lazy from kactors.controllers.endpointslice.zone_hints import CONTROL_PLANE_LABELS
+lazy from kactors.whatif.budgets import movable_pods
 
 _SHORT: Final = {
     "zone": "topology.kubernetes.io/zone",

@@ -21,9 +21,10 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field
 from kactors.client.rest import Client
+from kactors.cluster.addresses import ADMIN_HOST
 from kactors.cluster.errors import NotReady
 from kactors.cluster.manifests import apply
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.controllers.pods import node_of
 from kactors.scenario.script.steps import Drain
 from kactors.whatif.budgets import belongs_to_node, owner_kind, selects

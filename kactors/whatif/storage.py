@@ -10,6 +10,7 @@ from kactors.api.dumps.dump import Dump
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, key_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field, replaced
+from kactors.api.pods import used_claims
 from kactors.api.quantity import value
 from kactors.api.volume_binding import (
     SELECTED_NODE,
@@ -18,13 +19,12 @@ from kactors.api.volume_binding import (
     class_of,
     find_volume,
 )
-from kactors.controllers.resourceclaim import used_claims
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.devices.claims import deallocated
 from kactors.scheduler.effects import WriteObject
 from kactors.scheduler.plugins.volume_binding import has_provisioner, size_of
 from kactors.scheduler.schedule_one import SchedulingAttempt
-from kactors.whatif.budgets import owner_kind
+lazy from kactors.whatif.budgets import owner_kind
 
 _DELAYED: Final = "WaitForFirstConsumer"
 

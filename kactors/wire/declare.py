@@ -13,7 +13,7 @@ that `kactors.wire` can encode it.
 import dataclasses
 from collections.abc import Callable
 from types import MethodDescriptorType, WrapperDescriptorType
-from typing import Any, TypeVar, cast, dataclass_transform
+from typing import Any, cast, dataclass_transform
 
 import attrs
 
@@ -24,12 +24,9 @@ from kactors.wire.errors import DeclarationError
 from kactors.wire.registry import REGISTRY, Registry
 from kactors.wire.sharing import allow_sharing
 
-T = TypeVar("T")
-E = TypeVar("E", bound=Exception)
-
 
 @dataclass_transform(frozen_default=True, field_specifiers=(attrs.field, dataclasses.field))
-def message(
+def message[T](
     tag: str, *, registry: Registry = REGISTRY, shared: bool = False, kw_only: bool = False
 ) -> Callable[[type[T]], type[T]]:
     """Declare a class as a message: frozen, with slots, and identified by ``tag``.
@@ -79,7 +76,9 @@ def message(
 
 
 @dataclass_transform(field_specifiers=(attrs.field, dataclasses.field))
-def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E]], type[E]]:
+def remote_error[E: Exception](
+    tag: str, *, registry: Registry = REGISTRY
+) -> Callable[[type[E]], type[E]]:
     """Declare an exception that is sent like a message, and raised with the same class.
 
     Its text consists of the first line of its docstring and its fields, unless it has a

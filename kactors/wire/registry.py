@@ -4,7 +4,7 @@ import re
 import sys
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any, Final, TypeVar, overload
+from typing import Any, Final, overload
 
 from msgpack import unpackb
 
@@ -30,8 +30,6 @@ from kactors.wire.records import is_built_in
 from kactors.wire.shapes import Struct
 from kactors.wire.structs import struct_decoder, struct_encoder
 from kactors.wire.tables import Decoder, Encoder, Memo, Tables
-
-T = TypeVar("T")
 
 _TAG: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 
@@ -183,7 +181,7 @@ class Registry:
     def decode(self, data: Buffer, expect: None = None, limits: Limits = ...) -> object: ...
 
     @overload
-    def decode(self, data: Buffer, expect: type[T], limits: Limits = ...) -> T: ...
+    def decode[T](self, data: Buffer, expect: type[T], limits: Limits = ...) -> T: ...
 
     def decode(
         self, data: Buffer, expect: type | None = None, limits: Limits = DEFAULT_LIMITS
@@ -230,7 +228,7 @@ class Registry:
             raise FrameTooLarge(len(data), limit_bytes=limits.size_bytes)
         return data
 
-    def decode_record(self, data: Buffer, cls: type[T], limits: Limits = DEFAULT_LIMITS) -> T:
+    def decode_record[T](self, data: Buffer, cls: type[T], limits: Limits = DEFAULT_LIMITS) -> T:
         """Decode a NamedTuple of class ``cls``; see `decode`."""
         raw = unpack(data, limits, self._unpack)
         if type(raw) is not list:

@@ -5,12 +5,9 @@ in cycles, and each is compiled when it is first needed.
 """
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from kactors.interpreter import classes
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 Encoder = Callable[[Any, int], Any]
 """Converts an object for msgpack; the number is the remaining depth of arrays and maps."""
@@ -19,7 +16,7 @@ Decoder = Callable[[Any, int], Any]
 """Converts msgpack's result to an object; the number is as in `Encoder`."""
 
 
-class Memo(dict[K, V]):
+class Memo[K, V](dict[K, V]):
     """A table whose values are computed on first use; a hit costs no call."""
 
     def __init__(self, make: Callable[[K], V]) -> None:

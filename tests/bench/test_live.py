@@ -308,7 +308,7 @@ def test_a_built_in_case_has_its_threshold_only_end_to_end(monkeypatch):
         thresholds.append(record.workload.threshold)
         return []
 
-    monkeypatch.setattr("kactors.bench.run.run_workload", note)
+    monkeypatch.setattr("kactors.bench.command.workloads.run_workload", note)
     for meter in ("end-to-end", "algorithm", "live"):
         run("--nodes=5000", f"--meter={meter}")
 

@@ -8,7 +8,7 @@ import pytest
 
 from kactors.checking.actions import Get, Key, Put, Value, perform
 from kactors.checking.linearizability import Verdict, check
-from kactors.checking.model import REFUSED, Impossible, KeyValue, Model, Register, action_of
+from kactors.checking.model import REFUSED, KeyValue, Model, Register, action_of
 from kactors.checking.object_models import AppendStore, Call, LeaseModel, SetModel
 from kactors.checking.operation import Operation
 from kactors.runtime.random import stream
@@ -23,7 +23,7 @@ class Queue(Model[tuple[int, ...]]):
         """The queue is empty."""
         return ()
 
-    def step(self, state: tuple[int, ...], operation: Operation) -> tuple[int, ...] | Impossible:
+    def step(self, state: tuple[int, ...], operation: Operation) -> tuple[int, ...] | REFUSED:
         """Push, or pop the oldest; popping an empty queue answers None."""
         match operation.action:
             case ("push", int(item)):

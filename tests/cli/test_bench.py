@@ -148,7 +148,7 @@ def test_what_cannot_be_asked_for_ends_with_2(tmp_path: Path, arguments: tuple[s
 def test_a_check_that_objects_ends_with_1(monkeypatch: pytest.MonkeyPatch) -> None:
     """The output names the objection."""
     finding = invalid_placement("capacity", "node n1 holds too much")
-    monkeypatch.setattr("kactors.bench.run.run_workload", lambda *_, **__: [finding])
+    monkeypatch.setattr("kactors.bench.command.workloads.run_workload", lambda *_, **__: [finding])
 
     result = run("--nodes", "5", "--pods", "8")
 
@@ -164,7 +164,7 @@ def test_ctrl_c_leaves_what_is_known_so_far(monkeypatch: pytest.MonkeyPatch) -> 
         record.throughput.scheduled(500_000_000)
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("kactors.bench.run.run_workload", interrupted)
+    monkeypatch.setattr("kactors.bench.command.workloads.run_workload", interrupted)
 
     result = run("--nodes", "5", "--pods", "8", "--json", "-")
 
@@ -177,7 +177,7 @@ def test_the_page_of_an_interrupted_run_says_so(monkeypatch: pytest.MonkeyPatch)
     def interrupted(*_: object, **__: object) -> list[str]:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("kactors.bench.run.run_workload", interrupted)
+    monkeypatch.setattr("kactors.bench.command.workloads.run_workload", interrupted)
 
     assert "○ inconclusive" in run("--report=-").stdout
 
@@ -203,7 +203,7 @@ def test_results_are_on_disk_after_each_workload(
         record.throughput.scheduled(500_000_000)
         return []
 
-    monkeypatch.setattr("kactors.bench.run.run_workload", measured)
+    monkeypatch.setattr("kactors.bench.command.workloads.run_workload", measured)
     config = str(written(tmp_path, CONFIG))
 
     run("--config", config, "--workload", "A", "--json", str(result))
@@ -284,7 +284,7 @@ def test_a_dumped_cluster_with_a_plugin_of_ones_own(
     monkeypatch.syspath_prepend(tmp_path)
     seen: list[WorkloadRecord] = []
     monkeypatch.setattr(
-        "kactors.bench.results.record.WorkloadRecord",
+        "kactors.bench.command.workloads.WorkloadRecord",
         lambda *parts: seen.append(WorkloadRecord(*parts)) or seen[-1],
     )
 

@@ -37,7 +37,7 @@ def order(monkeypatch, tmp_path):
         return []
 
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("kactors.bench.run.run_workload", measure)
+    monkeypatch.setattr("kactors.bench.command.workloads.run_workload", measure)
     return names
 
 

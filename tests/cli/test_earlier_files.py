@@ -186,8 +186,7 @@ def test_an_interrupted_check_keeps_the_files_that_later_commands_read(monkeypat
     CliRunner().invoke(main, words, catch_exceptions=False)
     before, check_release = contents(), release_command.check_release
     monkeypatch.setattr(
-        release_command,
-        "check_release",
+        "kactors.cli.chaos.run_release.check_release",
         lambda path, options, _look, *rest: check_release(path, options, lambda _: True, *rest),
     )
 

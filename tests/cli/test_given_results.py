@@ -56,7 +56,7 @@ def kactors(line):
 @pytest.mark.parametrize(("line", "option", "seed"), SEEDS)
 def test_verify_prefers_the_given_seed_to_that_of_the_file(given, line, option, seed):
     Path("empty.py").write_text(SOURCE + line)
-    verify = given("scenario.campaigns.verify.verify", Verification("abc", 9, None, True))
+    verify = given("cli.chaos.verify.verify_scenario", Verification("abc", 9, None, True))
 
     result = kactors(f"verify empty.py {option}")
 
@@ -78,7 +78,7 @@ def test_verify_tells_and_saves_a_difference(given, difference, complete, same, 
             on_difference((2, 5))
         return Verification("abc", 9, difference, complete)
 
-    given("scenario.campaigns.verify.verify", side_effect=verify)
+    given("cli.chaos.verify.verify_scenario", side_effect=verify)
 
     result = kactors("verify empty.py --json=-")
 
@@ -93,7 +93,7 @@ def test_verify_tells_and_saves_a_difference(given, difference, complete, same, 
 def test_compare_prefers_the_given_seed_to_that_of_the_file(given, line, option, seed):
     Path("empty.py").write_text(SOURCE + line)
     compare = given(
-        "scenario.comparison.compare", Mock(complete=True, differences=[], as_json=dict)
+        "cli.operators.compare.compare_runs", Mock(complete=True, differences=[], as_json=dict)
     )
 
     assert kactors(f"{COMPARE} --json=- {option}").exit_code == 0
@@ -101,7 +101,7 @@ def test_compare_prefers_the_given_seed_to_that_of_the_file(given, line, option,
 
 
 def test_a_comparison_that_is_cut_off_has_no_run(given):
-    given("scenario.comparison.compare", side_effect=TimeUp)
+    given("cli.operators.compare.compare_runs", side_effect=TimeUp)
 
     result = kactors(COMPARE)
 
@@ -117,7 +117,7 @@ def test_a_comparison_ends_at_its_next_second_when_the_time_is_over(given, monke
         monkeypatch.setattr("kactors.search.limits.Limits.is_late", lambda _: True)
         return Mock(complete=not each_second(Mock(scenario=scenario)), differences=[], as_json=dict)
 
-    given("scenario.comparison.compare", side_effect=compare)
+    given("cli.operators.compare.compare_runs", side_effect=compare)
 
     result = kactors(f"{COMPARE} --json=-")
 
@@ -169,14 +169,14 @@ def test_the_warnings_of_a_rafts_replay_go_to_standard_error():
     ],
 )
 def test_a_trace_that_cannot_be_validated_gets_a_warning(given, options, warning):
-    given("testing.raft.checks.specification.unknown_to_the_specification", ["it"])
+    given("cli.protocols.raft.unknown_to_the_specification", ["it"])
 
     assert warning in kactors(f"{CHECK} 1 --no-shrink --trace=trace {options}").stderr
 
 
 def test_an_interrupted_replay_says_so(given):
     file = hunt(Path("saved"), shrinks=False)[1].file
-    given("search.saved_runs.replay_saved", side_effect=KeyboardInterrupt)
+    given("cli.chaos.replay.replay_saved", side_effect=KeyboardInterrupt)
 
     result = kactors(f"replay {file}")
 

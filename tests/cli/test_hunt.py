@@ -177,7 +177,7 @@ def test_a_directory_that_cannot_be_written_costs_the_files_alone(
 ) -> None:
     """The result is on the terminal, with a command that repeats the run."""
     briefly = partial(shrink_file, runs_max=2)
-    monkeypatch.setattr("kactors.scenario.campaigns.shrink_file.shrink_file", briefly)
+    monkeypatch.setattr("kactors.cli.chaos.shrink.shrink_file", briefly)
     (tmp_path / "failing.py").write_text(FAILING)
     (tmp_path / "file").write_text("")
     nowhere = tmp_path / "file" / "x"

@@ -31,6 +31,11 @@ TIMES = re.compile(
     r"|[\d.,]+ s of CPU time|[\d.,]+ schedules per second|(?m:^.* after \d+ s\n)"
     r"|(?m:^.*(pods per CPU second|CPU time|latency of an attempt).*\n)"
 )
+#: The modules of `kactors.cli` that would kill pytest at a time limit.
+WATCHED_BY_A_KILLER = (
+    "bench", "chaos.run_release", "chaos.run_repository", "chaos.verify", "common.searching",
+    "protocols.check",
+)  # fmt: skip
 NO_EFFECT = "has no effect"
 COMPARED = {mode.line_of(row) for mode in MODES for row in mode.rows if isinstance(row, Changes)}
 
@@ -116,8 +121,8 @@ def shell(tmp_path_factory):
         # As the fixtures `young_garbage_only` and `runs_not_cut_off`, which last for one test.
         patch.setattr(gc, "collect", lambda _generation=2: collect(1))
         patch.setattr("kactors.search.limits.Limits.enforced", lambda _limits: nullcontext())
-        for module in ("cli.common.searching", "search.overruns"):  # which could kill pytest
-            patch.setattr(f"kactors.{module}.killed_if_stuck", nullcontext)
+        for module in WATCHED_BY_A_KILLER:
+            patch.setattr(f"kactors.cli.{module}.killed_if_stuck", nullcontext)
         use_stand_ins(patch)
         write_inputs()
         Path("kept").mkdir()

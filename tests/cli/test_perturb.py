@@ -75,7 +75,7 @@ def test_a_cpu_time_of_zero_is_a_limit(monkeypatch):
     def stop(_target, _folder, runner, **_):
         raise InvalidScenario(f"late: {runner.left_s <= 0}")
 
-    monkeypatch.setattr("kactors.operators.command.run_campaign", stop)
+    monkeypatch.setattr("kactors.cli.operators.perturb.run_campaign", stop)
     done = CliRunner().invoke(main, ["perturb", "lifecycle", "--controller=x", "--max-cpu-time=0"])
 
     assert "late: True" in done.stderr

@@ -200,7 +200,7 @@ def test_an_interrupted_hunt_reports_what_it_has(
             yield JobResult(number, result)
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("kactors.search.workers.run_series", interrupted)
+    monkeypatch.setattr("kactors.search.runner.run_series", interrupted)
     result = run("hunt", "--runs", "500", "--json", str(file))
 
     assert result.exit_code == 3
@@ -321,7 +321,7 @@ def test_a_worker_that_is_killed_is_reported(monkeypatch: pytest.MonkeyPatch) ->
                     (result,) = function(*arguments[:-1], (place,))
                     yield JobResult(next(numbers), result)
 
-    monkeypatch.setattr("kactors.search.workers.run_series", some_die)
+    monkeypatch.setattr("kactors.search.runner.run_series", some_die)
     result = run("hunt", "--runs", "4", "--jobs", "1")
 
     assert result.exit_code == 3

@@ -77,19 +77,59 @@ import sys
 from kactors.cli.main import main
 assert main(["run", sys.argv[1]], standalone_mode=False) == 0
 print(*sys.modules)
-print(*vars(sys.modules["kactors.scenario"]))
 from kactors.forks.forked_process import in_copy
 print(*in_copy(lambda: list(sys.modules)))
 """
 
 
 @pytest.mark.slow
-def test_a_small_scenario_loads_the_rest_only_for_vars_and_before_a_fork(tmp_path):
+def test_a_small_scenario_loads_the_rest_only_before_a_fork(tmp_path):
     (file := tmp_path / "small.yaml").write_text(SMALL)
     printed = subprocess.check_output([sys.executable, "-c", RUN_AND_FORK, file], text=True)
-    loaded, names, in_fork = (set(line.split()) for line in printed.splitlines()[-3:])
+    loaded, in_fork = (set(line.split()) for line in printed.splitlines()[-2:])
 
     assert loaded & set(ON_DEMAND.split()) == set()
-    assert {"BitRot", "Partition", "FAULTS"} <= names
-    assert {name for name in ON_DEMAND.split() if "." in name} - in_fork == {"kactors.programs"}
+    assert {name for name in ON_DEMAND.split() if "." in name} <= in_fork
     assert {"numpy", "jwt", "re2"} <= in_fork
+
+
+INPUTS = {
+    "misspelt.yaml": "apiVersion: kactors.dev/v1\nkind: Scenario\ntopolgy: {nodes: 3}\n",
+    "jobs.csv": "name,arrival,duration,cpu,memory\nnotebook,0,2h,4,16Gi\n",
+    "dump.yaml": """
+        {apiVersion: v1, kind: List, items: [
+          {apiVersion: v1, kind: Node, metadata: {name: n1},
+           status: {allocatable: {cpu: "1", memory: 1Gi, pods: "10"}}},
+          {apiVersion: v1, kind: Pod, metadata: {name: web, namespace: default},
+           spec: {containers: [{name: web, image: web}]}}]}
+    """,
+}
+
+RUN_COMMAND = """
+import atexit, sys
+from kactors.cli.main import main
+atexit.register(lambda: print(*sys.modules))
+main(sys.argv[1:])
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("command", "status"),
+    [
+        ("list", 0),
+        ("run misspelt.yaml", 2),
+        ("explain dump.yaml web", 0),
+        ("bench scheduler --trace jobs.csv --nodes 1", 0),
+    ],
+)
+def test_a_command_that_simulates_no_cluster_loads_none(tmp_path, command, status):
+    for name, text in INPUTS.items():
+        (tmp_path / name).write_text(text)
+    line = [sys.executable, "-c", RUN_COMMAND, *command.split()]
+    done = subprocess.run(line, cwd=tmp_path, capture_output=True, text=True, check=False)
+
+    loaded = done.stdout.splitlines()[-1].split()
+    assert done.returncode == status, done.stderr
+    assert "kactors.cli.main" in loaded
+    assert {"kactors.apiserver.backend", "kactors.client.rest", "kactors.raft"}.isdisjoint(loaded)

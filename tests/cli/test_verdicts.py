@@ -106,7 +106,7 @@ def test_a_hunt_that_loses_every_worker_is_inconclusive(monkeypatch):
         numbers = range(sum(size for _, size in series))
         yield from (JobResult(number, None, "was killed by SIGKILL") for number in numbers)
 
-    monkeypatch.setattr("kactors.search.workers.run_series", all_die)
+    monkeypatch.setattr("kactors.search.runner.run_series", all_die)
 
     done = call("raft", "hunt", "--runs", "5")
 
@@ -124,7 +124,7 @@ def test_a_hunt_that_loses_its_dask_scheduler_reports_the_runs_so_far(monkeypatc
         yield JobResult(0, next(function(*arguments)))
         raise SchedulerLost("the Dask scheduler has gone away")
 
-    monkeypatch.setattr("kactors.search.workers.run_series", one_run)
+    monkeypatch.setattr("kactors.search.runner.run_series", one_run)
 
     done = call("raft", "hunt", "--runs", "5", "--json", "-")
 

@@ -25,7 +25,7 @@ def test_only_complete_and_equal_runs_pass(
     tmp_path, monkeypatch, difference, complete, verdict, status
 ):
     verification = Verification("digest", 9, difference, complete)
-    monkeypatch.setattr("kactors.scenario.campaigns.verify.verify", lambda *_, **__: verification)
+    monkeypatch.setattr("kactors.cli.chaos.verify.verify_scenario", lambda *_, **__: verification)
 
     result = CliRunner().invoke(
         main, ["verify", "master-loss", f"--replays={tmp_path}", "--json=-"]
@@ -38,7 +38,7 @@ def test_a_difference_survives_an_interrupt_while_its_replay_is_saved(monkeypatc
     runs = [Fingerprint(9, digest, (), "held", ()) for digest in "ab"]
     monkeypatch.setattr("kactors.scenario.campaigns.verify.fingerprints", lambda *_, **__: runs)
     monkeypatch.setattr(
-        "kactors.scenario.run_files.save_unrepeatable", Mock(side_effect=[TimeUp, None])
+        "kactors.cli.chaos.verify.save_unrepeatable", Mock(side_effect=[TimeUp, None])
     )
 
     result = CliRunner().invoke(main, ["verify", "master-loss", "--json=-"])

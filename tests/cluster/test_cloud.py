@@ -8,8 +8,9 @@ import pytest
 from kactors.api.meta import labels_of, name_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.cloud.node_controllers import is_uninitialised
+from kactors.cluster.addresses import ADMIN_HOST
 from kactors.cluster.errors import ClusterError
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import CloudOptions, Topology
 from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from tests.cluster.manifests import deployment, service

@@ -20,7 +20,6 @@ from kactors.cluster import (
 )
 from kactors.faults import At, Bounce, For
 from kactors.faults.errors import UnknownHostError
-from kactors.interpreter.exports import exported_names
 from kactors.scenario import deployment
 from kactors.scheduler.framework.plugin import ScorePlugin
 
@@ -195,7 +194,7 @@ def test_what_is_added_prints_as_it_is_written() -> None:
 
 def test_the_package_offers_what_users_need_and_loads_it_only_then() -> None:
     """Every name that it lists is there."""
-    for name in exported_names("kactors.cluster"):
+    for name in kactors.cluster.__all__:
         assert hasattr(kactors.cluster, name)
         assert name in dir(kactors.cluster)
     program = "import sys, kactors.cluster; print('numpy' in sys.modules, len(sys.modules) < 300)"

@@ -3,8 +3,9 @@
 import pytest
 
 from kactors.api.meta import name_of, uid_of
+from kactors.cluster.addresses import ADMIN_HOST
 from kactors.cluster.builtin_manifests import ingress_manifests
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.cluster.traffic import TrafficTarget
 from kactors.scenario import deployment, service

@@ -3,8 +3,9 @@
 import pytest
 
 from kactors.api.objects import Object, field, replaced
+from kactors.cluster.addresses import ADMIN_HOST
 from kactors.cluster.builtin_manifests import ingress_manifests
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import CloudOptions, Topology
 from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from tests.cluster.manifests import deployment, service

@@ -10,9 +10,10 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.client.rest import Client
+from kactors.cluster.addresses import ADMIN_HOST
 from kactors.cluster.builtin_manifests import ingress_manifests
 from kactors.cluster.errors import InvalidTopology
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import CloudOptions, Topology
 from kactors.cluster.traffic import CallOutcome, Traffic, TrafficTarget
 from tests.cluster.manifests import before_web, deployment

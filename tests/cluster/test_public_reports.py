@@ -11,7 +11,8 @@ import pytest
 
 from kactors.api.meta import finalizers_of, is_true, name_of, uid_of
 from kactors.api.objects import Object, deep_copy
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.addresses import ADMIN_HOST
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.cluster.traffic import CallOutcome, TrafficTarget
 from kactors.node.runtime.behaviour import PREFIX

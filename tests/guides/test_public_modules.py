@@ -8,7 +8,6 @@ from importlib import import_module
 import pytest
 
 from kactors import PUBLIC_MODULES
-from kactors.interpreter.exports import exported_names
 from tests.guides.programs import ROOT
 
 FOLDERS = ("docs/guides", "docs/found", "scenarios", "examples")
@@ -38,7 +37,9 @@ def private_names(text):
 
 def is_public(path):
     module, _, name = path.rpartition(".")
-    return path in PUBLIC_MODULES or (module in PUBLIC_MODULES and name in exported_names(module))
+    return path in PUBLIC_MODULES or (
+        module in PUBLIC_MODULES and name in import_module(module).__all__
+    )
 
 
 @pytest.mark.slow
@@ -65,7 +66,7 @@ def test_an_internal_module_and_an_unknown_name_are_objected_to():
 @pytest.mark.parametrize("module_name", PUBLIC_MODULES)
 def test_every_exported_name_exists(module_name):
     module = import_module(module_name)
-    names = exported_names(module_name)
+    names = module.__all__
 
     assert names
     assert [name for name in names if not hasattr(module, name)] == []

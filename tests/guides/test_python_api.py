@@ -10,7 +10,6 @@ import pytest
 from kactors import PUBLIC_MODULES
 from kactors.actors import Actor, StreamReader
 from kactors.faults import Cut
-from kactors.interpreter.exports import exported_names
 from kactors.scenario import Scenario
 from tools.internal_members import internal_members
 from tools.python_api import (
@@ -42,9 +41,7 @@ def test_every_exported_name_has_an_entry(module_name):
     module = import_module(module_name)
     documented = {(entry.name, id(entry.value)) for entry in entries() if entry.is_exported}
     missing = [
-        name
-        for name in exported_names(module_name)
-        if (name, id(getattr(module, name))) not in documented
+        name for name in module.__all__ if (name, id(getattr(module, name))) not in documented
     ]
 
     assert missing == [], f"add them to the module's page in {PAGES}"

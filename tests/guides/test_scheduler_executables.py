@@ -7,7 +7,6 @@ import re
 import shlex
 from pathlib import Path
 
-from kactors.bench.command import traces, workloads
 from tests.cli.test_bench import run
 
 GUIDE = Path(__file__).parents[2] / "docs" / "guides" / "scheduler_executables.md"
@@ -19,9 +18,9 @@ def test_the_options_of_each_command_go_together(tmp_path, monkeypatch):
         Path(name).touch()
     Path("crds").mkdir()
     meters = []
-    monkeypatch.setattr(traces, "compare_on_trace", lambda _: meters.append("trace"))
+    monkeypatch.setattr("kactors.cli.bench.compare_on_trace", lambda _: meters.append("trace"))
     monkeypatch.setattr(
-        workloads, "measure_workloads", lambda options: meters.append(options.meter)
+        "kactors.cli.bench.measure_workloads", lambda options: meters.append(options.meter)
     )
 
     for command in re.findall(r"^\$ kactors bench scheduler (.*)", GUIDE.read_text(), re.MULTILINE):

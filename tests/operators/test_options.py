@@ -337,7 +337,7 @@ def test_ctrl_c_after_the_last_run_does_not_lose_the_result(tmp_path, monkeypatc
         signal.raise_signal(signal.SIGINT)
         return SavedCampaign(result_with(), "db", (), None, ())
 
-    monkeypatch.setattr("kactors.operators.command.run_campaign", run_campaign)
+    monkeypatch.setattr("kactors.cli.operators.perturb.run_campaign", run_campaign)
     done = kactors("perturb", f"--samples={tmp_path}", f"--program=python {__file__}", "--json=-")
     assert (done.exit_code, json.loads(done.stdout)["runs"]) == (0, 1)
 

@@ -230,7 +230,7 @@ def test_an_unused_id_is_shown_at_the_end_and_fails_a_strict_session(
     is_strict, status, headlines, monkeypatch
 ):
     unused = Mock(warnings=lambda _: [Notice("unused-accept", "it is gone")])
-    monkeypatch.setattr("kactors.pytest_plugin.unused_ids.UnusedIds", lambda *_: unused)
+    monkeypatch.setattr("kactors.pytest_plugin.verdicts.UnusedIds", lambda *_: unused)
     monkeypatch.setattr(Verdicts, "acceptance", Acceptance())
     verdicts = Verdicts(
         Mock(getoption={"--kactors-accept": ["a"], "--kactors-strict": is_strict}.get)

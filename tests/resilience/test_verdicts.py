@@ -232,7 +232,7 @@ def test_mistakes_with_one_detail_are_numbered_without_regard_to_the_others():
 
 def test_a_time_limit_before_the_first_run_is_an_error_in_junit(tmp_path):
     write({tmp_path / "web.yaml": Web().objects})
-    with patch("kactors.resilience.command.check_release", side_effect=TimeUp):
+    with patch("kactors.cli.chaos.run_release.check_release", side_effect=TimeUp):
         done = kactors("run", f"{tmp_path}/web.yaml", "--junit=-")
     assert (done.exit_code, "<error" in done.stdout) == (3, True)
 

@@ -96,7 +96,7 @@ def test_a_lost_run_stays_missing_if_the_time_ends_before_its_second_try(monkeyp
                 runner.until = 0
             yield JobResult(number, result, "was killed")
 
-    monkeypatch.setattr("kactors.search.workers.run_series", run_series)
+    monkeypatch.setattr("kactors.search.runner.run_series", run_series)
     groups = [Group("toy", (), (seed,)) for seed in (0, 1)]
     runner.make_runs(range, groups, lambda _: None, kind=int)
 

@@ -10,7 +10,7 @@ import attrs
 
 from kactors.api.errors import ApiError
 from kactors.client.errors import ClientError
-from kactors.cluster.simulated import ADMIN_HOST
+from kactors.cluster.addresses import ADMIN_HOST
 from kactors.runtime import move_on_after, sleep
 from kactors.scenario import Scenario
 from kactors.scenario.detail import at_needed_detail, with_detail

@@ -6,7 +6,7 @@ from collections.abc import Coroutine
 from contextvars import copy_context
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.actors.dispatch import AsyncRequests, BoundHandler, LaterRequests
 from kactors.actors.errors import DeadlineExceededError
@@ -25,10 +25,8 @@ from kactors.runtime.sim.kernel import Kernel
 from kactors.runtime.sim.waiter import SimWaiter
 from kactors.transport.envelope import Address, Envelope, Kind
 from kactors.wire import DEFAULT_LIMITS, tag_of
-
-if TYPE_CHECKING:
-    from kactors.actors.life import Life
-    from kactors.actors.system import System
+lazy from kactors.actors.life import Life
+lazy from kactors.actors.system import System
 
 #: A request with less time could miss its deadline before a sweep gives it a timer.
 _SECONDS_MIN: Final = 2 * SWEEP_NS / NANOSECONDS

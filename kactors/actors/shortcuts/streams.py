@@ -8,7 +8,7 @@ messages would have said.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.actors.request import StreamRequest
 from kactors.actors.shortcuts.ways import ALWAYS, FITNESS, Shortcuts, Way, sealed
@@ -17,9 +17,7 @@ from kactors.actors.stream_table import StreamTable
 from kactors.actors.stream_writer import StreamKey, StreamTiming, StreamWriter
 from kactors.runtime import CancelScope
 from kactors.transport.envelope import Address, Envelope, Kind
-
-if TYPE_CHECKING:
-    from kactors.actors.system import System
+lazy from kactors.actors.system import System
 
 # Looked up once: a member of an enumeration costs more than all else in a line.
 _EVENT: Final = Kind.STREAM_EVENT

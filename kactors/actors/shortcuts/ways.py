@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from kactors.actors.large_messages import LARGE_LIMITS
 from kactors.transport.envelope import Envelope
-from kactors.transport.sim import Route
+from kactors.transport.sim import Route, SimNetwork
 from kactors.wire import REGISTRY, decode, encode
 from kactors.wire.sharing import can_be_shared, is_separate
 from kactors.wire.tables import Memo
-
-if TYPE_CHECKING:
-    from kactors.actors.world_host import WorldHost
-    from kactors.runtime.sim import Simulation
-    from kactors.transport.sim import SimNetwork
+lazy from kactors.actors.world_host import WorldHost
+lazy from kactors.runtime.sim import Simulation
 
 #: A request gets its timers only if it is still unanswered at the end of such an interval.
 SWEEP_NS: Final = 200_000_000

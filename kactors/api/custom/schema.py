@@ -6,7 +6,6 @@ k8s.io/apiextensions-apiserver.
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 import attrs
 
@@ -17,11 +16,8 @@ from kactors.api.objects import Object, deep_copy
 from kactors.api.patch.apply.shapes import ATOMIC, UNTYPED, Shape, scalar_shape, shape_of
 from kactors.api.schema import Conformed, conform
 from kactors.interpreter import classes
-
-if TYPE_CHECKING:
-    from kactors.api.custom.rules import RuleCheck
-    from kactors.api.custom.validation import Validator
-
+lazy from kactors.api.custom.rules import RuleCheck, compile_rules
+lazy from kactors.api.custom.validation import Validator, compile_schema
 
 _META = "meta.v1.ObjectMeta"
 _PRESERVE = "x-kubernetes-preserve-unknown-fields"
@@ -62,15 +58,11 @@ class CustomStructure:
     @cached_property
     def validator(self) -> "Validator":
         """The checks of the schema."""
-        from kactors.api.custom.validation import compile_schema
-
         return compile_schema(self.root)
 
     @cached_property
     def status_validator(self) -> "Validator":
         """The checks of the status alone."""
-        from kactors.api.custom.validation import compile_schema
-
         return compile_schema((self.root.get("properties") or {}).get("status") or {})
 
     @cached_property
@@ -86,8 +78,6 @@ class CustomStructure:
     @cached_property
     def rules(self) -> "RuleCheck | None":
         """The validation rules; None if there are none."""
-        from kactors.api.custom.rules import compile_rules
-
         return compile_rules(self.root, is_object=True)
 
     def conform(self, obj: Object) -> Conformed:

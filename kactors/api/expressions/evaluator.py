@@ -43,7 +43,7 @@ _FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
 
 
 #: Stands for a field that is not there.
-_ABSENT: Final = object()
+_ABSENT = sentinel("_ABSENT")
 _ZEROS: Final = {"double": 0.0, "duration": Duration(0), "uint": UInt(0)}
 _JSON_KINDS: Final = {
     cls: type_of(cls()).kind for cls in (type(None), bool, int, float, str, list, dict)

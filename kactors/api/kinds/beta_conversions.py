@@ -29,6 +29,7 @@ from kactors.api.kinds.extensions import CustomResourceDefinitionStrategy
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.validation.certificates import validate_signing_request
 from kactors.api.validation.webhooks import validate_webhooks_update
+lazy from kactors.api.custom.definition_validation import validate_beta_definition
 
 Change: TypeAlias = Callable[[Object], None]
 
@@ -286,12 +287,8 @@ class DefinitionBetaStrategy(CustomResourceDefinitionStrategy):
 
     def validate_object(self, obj: Object) -> list[FieldError]:
         """Return the errors in names, versions and schemas."""
-        from kactors.api.custom.definition_validation import validate_beta_definition
-
         return validate_beta_definition(obj, None)
 
     def validate_object_update(self, new: Object, old: Object) -> list[FieldError]:
         """Return the errors in an updated definition."""
-        from kactors.api.custom.definition_validation import validate_beta_definition
-
         return validate_beta_definition(new, old)

@@ -4,8 +4,7 @@ The table (`kactors.api.resources`, see ``NOTICE``) contains kind, scope, verbs 
 subresources. The module of a kind adds its strategy, and what is not in the table.
 """
 
-from collections.abc import Mapping
-from importlib import import_module
+from collections.abc import Callable, Mapping
 from typing import Any, cast
 
 from kactors.api.fields import Getter
@@ -20,23 +19,22 @@ class _UnloadedStrategy:
     minor = Strategy.minor
     deprecation = ""
 
-    def __init__(self, reference: str, *, namespaced: bool) -> None:
-        self._reference = reference
+    def __init__(self, find_class: Callable[[], type[Strategy]], *, namespaced: bool) -> None:
+        self._find_class = find_class
         self.namespaced = namespaced
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("__"):  # `copy` asks before it has set any attribute
             raise AttributeError(name)
-        module, _, class_name = self._reference.partition(":")
-        cls = getattr(import_module(f"kactors.api.kinds.{module}"), class_name)
-        assert (cls.namespaced, cls.deprecation) == (self.namespaced, ""), self._reference
+        cls: Any = self._find_class()
+        assert (cls.namespaced, cls.deprecation) == (self.namespaced, ""), cls
         self.__class__ = cls
         return getattr(self, name)
 
 
 def served(
     path: str,
-    strategy: Strategy | str,
+    strategy: Strategy | Callable[[], type[Strategy]],
     *,
     short_names: tuple[str, ...] = (),
     categories: tuple[str, ...] = (),
@@ -50,7 +48,7 @@ def served(
 
     Args:
         path: the API version and the plural, such as ``apps/v1 deployments``.
-        strategy: the rules of the kind; or their class as ``module:Class``, to load it on demand.
+        strategy: the rules of the kind; or a function for their class, to load it on demand.
         short_names: further names of the resource.
         categories: the categories of the resource, such as ``all``.
         field_labels: the field labels for field selectors.
@@ -60,7 +58,7 @@ def served(
         conversion: the conversion from and to the stored version, if that is another one.
     """
     facts = SERVED[path]
-    if isinstance(strategy, str):
+    if callable(strategy):
         strategy = cast("Strategy", _UnloadedStrategy(strategy, namespaced=facts["namespaced"]))
     assert facts["namespaced"] == strategy.namespaced, f"the strategy of {path} has another scope"
     api_version, _, plural = path.partition(" ")

@@ -8,6 +8,12 @@ from kactors.api.names import is_path_segment_name
 from kactors.api.objects import Object
 from kactors.api.strategy import Rules, Strategy
 from kactors.api.validation.webhooks import validate_api_service, validate_api_service_status
+lazy from kactors.api.custom.definition_validation import (
+    compound_set_items,
+    unknown_formats,
+    validate_definition,
+    validate_definition_update,
+)
 
 
 def _stored_in(obj: Object) -> list[str]:
@@ -52,8 +58,6 @@ class CustomResourceDefinitionStrategy(Strategy):
 
     def warnings(self, obj: Object) -> list[str]:
         """Return warnings about unknown formats, and about sets of objects or lists."""
-        from kactors.api.custom.definition_validation import compound_set_items, unknown_formats
-
         warnings = [f'unrecognized format "{name}"' for name in unknown_formats(obj)]
         if enabled("CompoundSetWarning", self.minor):
             warnings += [
@@ -70,14 +74,10 @@ class CustomResourceDefinitionStrategy(Strategy):
 
     def validate_object(self, obj: Object) -> list[FieldError]:
         """Return the errors in names, versions and schemas."""
-        from kactors.api.custom.definition_validation import validate_definition
-
         return validate_definition(obj)
 
     def validate_object_update(self, new: Object, old: Object) -> list[FieldError]:
         """Return the errors in an updated definition."""
-        from kactors.api.custom.definition_validation import validate_definition_update
-
         return validate_definition_update(new, old)
 
 

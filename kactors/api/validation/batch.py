@@ -28,6 +28,7 @@ from kactors.api.validation.workloads import (
     validate_template,
     validate_template_labels,
 )
+lazy from kactors.api.cron_schedule import MalformedSchedule, UnknownTimeZone, parse_schedule
 
 _SCHEDULING: Final = ("nodeSelector", "tolerations", "schedulingGates")
 _LONGEST_CRON_JOB: Final = 52
@@ -287,8 +288,6 @@ def _check_cron_job(spec: Object, old: Object | None) -> list[FieldError]:
 
 
 def _check_schedule(spec: Object, spec_path: str, may_have_zone: bool) -> list[FieldError]:
-    from kactors.api.cron_schedule import MalformedSchedule, parse_schedule
-
     path, text = f"{spec_path}.schedule", spec["schedule"]
     errors = []
     times = re.sub(r"^(CRON_)?TZ=\S* *", "", text)
@@ -306,8 +305,6 @@ def _check_schedule(spec: Object, spec_path: str, may_have_zone: bool) -> list[F
 
 
 def _check_time_zone(name: str, path: str) -> list[FieldError]:
-    from kactors.api.cron_schedule import UnknownTimeZone, parse_schedule
-
     if not name:
         return [invalid(path, name, "timeZone must be nil or non-empty string")]
     unknown = invalid(path, name, f"unknown time zone {name}")

@@ -8,7 +8,13 @@ import base64
 import binascii
 import re
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from cryptography import x509
+lazy from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+lazy from cryptography.hazmat.primitives.asymmetric import ec, rsa
+lazy from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
+lazy from cryptography.hazmat.primitives.hashes import SHA1
 
 from kactors.api.features import validated_with
 from kactors.api.field_errors import (
@@ -24,9 +30,6 @@ from kactors.api.names import Faults, is_dns1123_label, is_dns1123_subdomain
 from kactors.api.objects import Object, field
 from kactors.api.validation import rules as k8s
 from kactors.errors import KactorsError
-
-if TYPE_CHECKING:
-    from cryptography import x509
 
 _USAGES: Final = (
     "any", "cert sign", "client auth", "code signing", "content commitment", "crl sign",
@@ -156,8 +159,6 @@ def _certificate_fault(certificate: str) -> str:
     """Return the error in an issued certificate; empty if there is none."""
     if not certificate:
         return ""
-    from cryptography import x509
-
     blocks = _BLOCK.findall(base64.b64decode(certificate).decode("latin-1"))
     if not blocks:
         return "must contain at least one CERTIFICATE PEM block"
@@ -234,9 +235,6 @@ def parse_certificate_request(signing: Object) -> "x509.CertificateSigningReques
     Raises:
         MalformedCertificateRequest: the request is malformed, or was signed with another key.
     """
-    from cryptography import x509  # its import takes longer than that of all validation
-    from cryptography.exceptions import UnsupportedAlgorithm
-
     try:
         text = base64.b64decode(field(signing, "spec", "request", default=""))
     except binascii.Error, ValueError:
@@ -258,11 +256,6 @@ def parse_certificate_request(signing: Object) -> "x509.CertificateSigningReques
 
 def _is_signature_valid(request: "x509.CertificateSigningRequest") -> bool:
     """Return whether a request is signed with its own key; SHA-1 is allowed, as in Go."""
-    from cryptography.exceptions import InvalidSignature
-    from cryptography.hazmat.primitives.asymmetric import ec, rsa
-    from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
-    from cryptography.hazmat.primitives.hashes import SHA1
-
     key = request.public_key()
     if not isinstance(request.signature_hash_algorithm, SHA1):
         return request.is_signature_valid

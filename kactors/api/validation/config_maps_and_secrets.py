@@ -11,6 +11,9 @@ from collections.abc import Iterator
 from typing import Final
 
 import orjson
+lazy from cryptography import x509
+lazy from cryptography.exceptions import UnsupportedAlgorithm
+lazy from cryptography.hazmat.primitives.serialization import load_der_private_key
 
 from kactors.api.field_errors import FieldError, forbidden, invalid, required, too_long
 from kactors.api.go_text import json_fault
@@ -188,10 +191,6 @@ def _no_certificate_message(skipped: list[str]) -> str:
 
 
 def _key_mismatch_message(certificate: bytes, key: bytes) -> str:
-    from cryptography import x509
-    from cryptography.exceptions import UnsupportedAlgorithm
-    from cryptography.hazmat.primitives.serialization import load_der_private_key
-
     try:
         public = x509.load_der_x509_certificate(certificate).public_key()
     except ValueError, UnsupportedAlgorithm, x509.InvalidVersion:

@@ -7,7 +7,11 @@ pkg/apis/core/validation/validation.go, ``validateProjectionSources``.
 
 from base64 import b64decode
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from cryptography import x509
+lazy from cryptography.exceptions import UnsupportedAlgorithm
+lazy from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from kactors.api.field_errors import OMITTED, FieldError, invalid, not_supported, required, too_long
 from kactors.api.names import is_qualified_name
@@ -19,9 +23,6 @@ from kactors.api.validation.certificates import validate_signer_name
 from kactors.api.validation.common import faulty, shown_selector, validate_label_selector
 from kactors.api.validation.metadata import CONDITIONS
 from kactors.api.validation.trust_bundles import is_bundle_name, pem_blocks
-
-if TYPE_CHECKING:  # imported on use: that takes longer than importing all validation
-    from cryptography import x509
 
 OUTCOMES: Final = ("Issued", "Denied", "Failed")
 """The conditions of a request, of which it gets one for good."""
@@ -118,9 +119,6 @@ def validate_request(request: Object) -> list[FieldError]:
 
 
 def _stub_error(stub: bytes) -> FieldError | None:
-    from cryptography import x509
-    from cryptography.exceptions import UnsupportedAlgorithm
-
     if not stub:
         detail = (
             "exactly one of (stubPKCS10Request) or (pkixPublicKey, proofOfPossession) must be set"
@@ -137,8 +135,6 @@ def _stub_error(stub: bytes) -> FieldError | None:
 
 
 def _key_error(key: object) -> FieldError | None:
-    from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
-
     match key:
         case ec.EllipticCurvePublicKey() if key.key_size not in {256, 384, 521}:
             detail = "elliptic public keys must use curve P256, P384, or P521"
@@ -205,8 +201,6 @@ def _check_outcomes(conditions: list[Object] | tuple[()]) -> Iterator[FieldError
 
 
 def _check_issued_chain(status: Object, spec: Object) -> list[FieldError]:
-    from cryptography import x509
-
     chain = status.get("certificateChain") or ""
     if len(chain.encode()) > _LONGEST_CHAIN:
         return [too_long(_CHAIN, _LONGEST_CHAIN)]
@@ -229,8 +223,6 @@ def _check_issued_chain(status: Object, spec: Object) -> list[FieldError]:
 
 
 def _has_key(certificate: "x509.Certificate", key: object) -> bool:
-    from cryptography.exceptions import UnsupportedAlgorithm
-
     try:
         return certificate.public_key() == key
     except ValueError, UnsupportedAlgorithm:
@@ -238,8 +230,6 @@ def _has_key(certificate: "x509.Certificate", key: object) -> bool:
 
 
 def _check_dns_names(leaf: "x509.Certificate") -> Iterator[FieldError]:
-    from cryptography import x509
-
     for extension in leaf.extensions:
         if isinstance(extension.value, x509.SubjectAlternativeName):
             for name in extension.value.get_values_for_type(x509.DNSName):

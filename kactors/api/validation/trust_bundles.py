@@ -7,16 +7,15 @@ pkg/apis/core/validation/names.go.
 import binascii
 import re
 from base64 import b64decode
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
+
+lazy from cryptography import x509
 
 from kactors.api.field_errors import FieldError, invalid, too_long
 from kactors.api.names import Faults, is_dns1123_subdomain
 from kactors.api.objects import Object, field
 from kactors.api.validation.certificates import validate_signer_name
 from kactors.api.validation.metadata import immutable
-
-if TYPE_CHECKING:  # imported on use: that takes longer than importing all validation
-    from cryptography import x509
 
 _LONGEST_BUNDLE: Final = 1024 * 1024
 _PATH: Final = "spec.trustBundle"
@@ -35,8 +34,6 @@ class PemBlock(NamedTuple):
 
     def certificate(self) -> "x509.Certificate | None":
         """Return the content as a certificate, or None if it is not one."""
-        from cryptography import x509
-
         try:
             certificate = x509.load_der_x509_certificate(self.content)
             list(certificate.extensions)  # which are parsed lazily
@@ -102,8 +99,6 @@ def _check_anchors(text: str) -> list[FieldError]:
 
 
 def _anchor_fault(block: PemBlock) -> str:
-    from cryptography import x509
-
     if block.type != "CERTIFICATE":
         return f"has bad block type: {block.type}"
     if block.has_headers:

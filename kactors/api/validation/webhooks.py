@@ -22,6 +22,8 @@ from kactors.api.validation.common import LABEL_SELECTOR, validate_label_selecto
 from kactors.api.validation.metadata import validate_labels
 from kactors.api.validation.resources import validate_resources
 from kactors.api.validation.scheduling import TOLERATIONS
+lazy from kactors.api.expressions.admission import Environment
+lazy from kactors.api.go_urls import MalformedUrl, parse_url
 
 _REVIEWS: Final = ("v1", "v1beta1")
 _NO_EFFECTS: Final = ("None", "NoneOnDryRun")
@@ -88,8 +90,6 @@ def validate_client_config(client: Object, path: str) -> Iterator[FieldError]:
 
 
 def _url_errors(text: str, path: str) -> Iterator[FieldError]:
-    from kactors.api.go_urls import MalformedUrl, parse_url
-
     try:
         url = parse_url(text)
     except MalformedUrl as problem:
@@ -192,8 +192,6 @@ def _check_resources(resources: Sequence[str], path: str) -> list[FieldError]:
 
 
 def _check_condition_expression(expression: str, path: str, has_params: bool) -> list[FieldError]:
-    from kactors.api.expressions.admission import Environment
-
     if not (expression := expression.strip()):
         return [required(path)]
     fault = Environment.of(params=bool(has_params)).find_fault(expression, ("bool",))

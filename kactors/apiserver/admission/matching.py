@@ -4,7 +4,7 @@ Source: ``pkg/admission/plugin/webhook/{rules,predicates}`` of k8s.io/apiserver.
 """
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
@@ -16,10 +16,8 @@ from kactors.api.resource import Conversion, Resource, scale_of, set_scale
 from kactors.apiserver.admission.plugin import AdmissionRequest, Plugin
 from kactors.apiserver.backend import Backend
 from kactors.interpreter import classes
-
-if TYPE_CHECKING:
-    from kactors.apiserver.converter import Converter
-
+lazy from kactors.api.expressions import evaluate
+lazy from kactors.apiserver.converter import Converter
 
 # The budget of a policy: what its expressions may cost together for one request.
 #
@@ -156,8 +154,6 @@ def evaluate_named(text: str, variables: dict[str, Any], budget: Budget) -> Any:
         ExpressionError: the evaluation failed; the message contains the expression's name.
         OutOfBudget: the evaluation exceeds the cost budget.
     """
-    from kactors.api.expressions import evaluate
-
     try:
         value = evaluate(text, variables, spend=budget.spend)
     except ExpressionError as problem:
@@ -294,8 +290,6 @@ async def taken_over(
 
 def _converter(backend: Backend, request: AdmissionRequest, form: Resource) -> "Converter | None":
     """Return the converter from the objects' version to ``form``; None if they are the same."""
-    from kactors.apiserver.converter import Converter
-
     own, conversion = request.resource, form.conversion
     if form.api_version == own.api_version:
         return None

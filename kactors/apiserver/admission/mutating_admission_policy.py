@@ -30,6 +30,7 @@ from kactors.api.schema import conform
 from kactors.apiserver.admission.matching import Budget, converted, evaluate_named, taken_over
 from kactors.apiserver.admission.plugin import AdmissionRequest
 from kactors.apiserver.admission.policies import BoundPolicy, PolicyPlugin
+lazy from kactors.api.expressions.values import Made
 
 
 class MutatingAdmissionPolicy(PolicyPlugin):
@@ -117,8 +118,6 @@ def _mutated(
     Raises:
         PatchFailed, ExpressionError, ApiError, MalformedPatch: the mutation failed.
     """
-    from kactors.api.expressions.values import Made
-
     resource = request.body
     form = resource.structure
     if mutation["patchType"] == "JSONPatch":
@@ -151,8 +150,6 @@ def _check_names(result: Any, path: str) -> None:
 
 
 def _type_name_errors(result: Any, path: str) -> Iterator[str]:
-    from kactors.api.expressions.values import Made
-
     if isinstance(result, Made):
         if result.name != path:
             yield (

@@ -28,6 +28,9 @@ from kactors.apiserver.cache.watch_cache import WatchCache
 from kactors.apiserver.cache.watchers import EVERYTHING, Scope
 from kactors.apiserver.storage import key_of
 from kactors.interpreter import classes
+lazy from kactors.api.expressions import evaluate
+lazy from kactors.api.expressions.values import Computed
+lazy from kactors.apiserver.admission.authorizer import rights_of
 
 _DEFINITIONS: Final = ("apiextensions.k8s.io", "customresourcedefinitions")
 _NO_PARAMETERS: Final = (
@@ -99,9 +102,6 @@ class BoundPolicy:
 
     def with_own_variables(self, known: dict[str, Any], budget: Budget) -> dict[str, Any]:
         """Return variables including those that the policy defines, which are evaluated lazily."""
-        from kactors.api.expressions import evaluate
-        from kactors.api.expressions.values import Computed
-
         texts = {
             variable["name"]: variable["expression"]
             for variable in self.spec.get("variables") or ()
@@ -186,8 +186,6 @@ class PolicyPlugin(Plugin):
         request: AdmissionRequest,
         namespace: Object | None,
     ) -> list[BoundPolicy]:
-        from kactors.apiserver.admission.authorizer import rights_of
-
         kind, ref = policy["spec"].get("paramKind"), binding["spec"].get("paramRef")
         variables = {
             "namespaceObject": namespace,

@@ -16,6 +16,7 @@ from kactors.api.objects import Object
 from kactors.apiserver.admission.matching import Budget, OutOfBudget, converted, evaluate_named
 from kactors.apiserver.admission.plugin import AdmissionRequest
 from kactors.apiserver.admission.policies import BoundPolicy, PolicyPlugin
+lazy from kactors.api.expressions import evaluate
 
 _KIND: Final = "ValidatingAdmissionPolicy"
 #: Maximum bytes of a message that an expression returns.
@@ -160,8 +161,6 @@ def _message(validation: Object, known: dict[str, Any]) -> str:
     The ``messageExpression`` takes precedence, unless its result is empty, too long or has several
     lines.
     """
-    from kactors.api.expressions import evaluate
-
     message = ""
     with suppress(ExpressionError):
         if text := validation.get("messageExpression"):

@@ -47,6 +47,8 @@ from kactors.apiserver.audit.policy import REQUEST
 from kactors.apiserver.cache.watch_cache import Caches
 from kactors.apiserver.cache.watchers import EVERYTHING
 from kactors.runtime import current_time, move_on_at, open_nursery
+lazy from kactors.apiserver.admission.authorizer import rights_of
+lazy from kactors.apiserver.webhook_client import WebhookFailed, call
 
 _TIMEOUT_SECONDS: Final = 10
 
@@ -109,8 +111,6 @@ class _Webhooks(Plugin):
         Raises:
             Forbidden: a match condition failed, and the ``failurePolicy`` is ``Fail``.
         """
-        from kactors.apiserver.admission.authorizer import rights_of
-
         rules, policy = webhook.get("rules") or (), webhook.get("matchPolicy")
         form = matching_form(self.backend, request, policy, rules)
         if form is None or not selects_object(webhook.get("objectSelector"), request):
@@ -145,8 +145,6 @@ class _Webhooks(Plugin):
             ApiError: the webhook denies the request, or the call failed and the ``failurePolicy``
                 is ``Fail``.
         """
-        from kactors.apiserver.webhook_client import WebhookFailed
-
         name = webhook["name"]
         if request.dry_run and webhook.get("sideEffects") not in _WITHOUT_EFFECT:
             raise BadRequest(f'{BY_WEBHOOK} "{name}" does not support dry run')
@@ -165,8 +163,6 @@ class _Webhooks(Plugin):
         raise _refusal(name, answer.get("status") or {})
 
     async def _call_webhook(self, webhook: Object, request: AdmissionRequest) -> Object:
-        from kactors.apiserver.webhook_client import WebhookFailed, call
-
         accepted = webhook.get("admissionReviewVersions") or _VERSIONS
         version = next((version for version in accepted if version in _VERSIONS), None)
         if version is None:
@@ -266,8 +262,6 @@ def _operations(patch: str) -> list[Any]:
     Raises:
         WebhookFailed: the patch is malformed.
     """
-    from kactors.apiserver.webhook_client import WebhookFailed
-
     try:
         operations = json.loads(base64.b64decode(patch, validate=True)) if patch else []
     except json.JSONDecodeError as problem:
@@ -367,8 +361,6 @@ def verified(review: Object, uid: str, version: str, *, mutating: bool) -> Objec
         >>> verified(review, "7", "v1beta1", mutating=False)
         {'uid': '7', 'allowed': True}
     """
-    from kactors.apiserver.webhook_client import WebhookFailed
-
     problem = _response_problem(review, uid, version, mutating=mutating)
     if problem:
         raise WebhookFailed(f"received invalid webhook response: {problem}")

@@ -4,7 +4,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/filters/audit.go`` of Kuber
 """
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import Final
 
 import orjson
 
@@ -20,12 +20,7 @@ from kactors.apiserver.messages import CheckPath
 from kactors.apiserver.request_info import attributes_of
 from kactors.interpreter import classes
 from kactors.wire import evolve
-
-if TYPE_CHECKING:
-    from kactors.apiserver.audit.outputs import Output
-
-
-RequestT = TypeVar("RequestT", ApiRequest, CheckPath)
+lazy from kactors.apiserver.audit.outputs import Output
 
 _AUDIT_ID: Final = "audit-id"
 _RECEIVED: Final = "RequestReceived"
@@ -77,7 +72,7 @@ class Auditor:
     new_id: Callable[[], str]
     outputs: "Sequence[Output]" = ()
 
-    async def answer(
+    async def answer[RequestT: (ApiRequest, CheckPath)](
         self, handle: Callable[[RequestT], Awaitable[ApiResponse]], request: RequestT
     ) -> ApiResponse:
         """Handle a request, and record its stages."""
@@ -87,7 +82,7 @@ class Auditor:
 
         return await self.answer_annotated(ignore_notes, request)
 
-    async def answer_annotated(
+    async def answer_annotated[RequestT: (ApiRequest, CheckPath)](
         self, handle: Callable[[RequestT, Notes | None], Awaitable[ApiResponse]], request: RequestT
     ) -> ApiResponse:
         """Handle a request, and record its stages with annotations.

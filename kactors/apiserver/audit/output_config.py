@@ -17,6 +17,7 @@ from urllib.parse import urlsplit
 from kactors.apiserver.errors import BadServerConfig
 from kactors.interpreter import classes
 from kactors.wire.documents import MalformedDocument, read_documents
+lazy from kactors.transport.http.client import client_context
 
 #: Events wait in a buffer, and are sent beside the requests.
 BATCH: Final = "batch"
@@ -168,8 +169,6 @@ def _bytes_of(holder: dict[str, Any], name: str, folder: Path) -> bytes:
 
 
 def _tls_context(cluster: dict[str, Any], user: dict[str, Any], folder: Path) -> ssl.SSLContext:
-    from kactors.transport.http.client import client_context
-
     authority = _bytes_of(cluster, "certificate-authority", folder).decode() or None
     verify = not cluster.get("insecure-skip-tls-verify")
     certificate = _bytes_of(user, "client-certificate", folder)

@@ -15,19 +15,23 @@ import hashlib
 import json
 from base64 import urlsafe_b64encode
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePrivateKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+lazy import jwt
+lazy from cryptography.hazmat.primitives.serialization import (
+    Encoding,
+    PublicFormat,
+    load_pem_private_key,
+)
+lazy from jwt import PyJWK
 
 from kactors.api.objects import Object
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.errors import BadServerConfig, TokenRefused
 from kactors.interpreter import classes
-
-if TYPE_CHECKING:
-    from jwt import PyJWK
 
 DEFAULT_ISSUER: Final = "https://kubernetes.default.svc.cluster.local"
 _PRIVATE: Final = "kubernetes.io"
@@ -87,8 +91,6 @@ class TokenAuthority:
             self._algorithm = "EdDSA"
             raw = key.public_key().public_bytes_raw()
         else:
-            from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
-
             self._algorithm = "ES256"
             raw = self._public.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
         self._headers = {"kid": hashlib.sha256(raw).hexdigest()[:16]}
@@ -109,8 +111,6 @@ class TokenAuthority:
         Raises:
             BadServerConfig: the text contains no key for ES256 or Ed25519.
         """
-        from cryptography.hazmat.primitives.serialization import load_pem_private_key
-
         try:
             key = load_pem_private_key(pem, password=None)
         except (ValueError, TypeError) as problem:
@@ -154,8 +154,6 @@ class TokenAuthority:
 
     def _sign_token(self, claims: dict[str, Any]) -> str:
         if not isinstance(self._key, Ed25519PrivateKey):
-            import jwt
-
             return jwt.encode(claims, self._signing_jwk, self._algorithm, self._headers)
         # PyJWT gives the same token, but loading it takes longer than all tokens of a simulation.
         header = {"alg": self._algorithm, **self._headers, "typ": "JWT"}
@@ -172,20 +170,14 @@ class TokenAuthority:
         return {"keys": [{"use": "sig", **jwk, **self._headers, "alg": self._algorithm}]}
 
     def _as_jwk(self, key: object) -> dict[str, Any]:
-        import jwt
-
         return jwt.get_algorithm_by_name(self._algorithm).to_jwk(key, as_dict=True)
 
     @cached_property
     def _signing_jwk(self) -> "PyJWK":
-        import jwt
-
         return jwt.PyJWK(self._as_jwk(self._key), self._algorithm)
 
     @cached_property
     def _verifying_jwk(self) -> "PyJWK":
-        import jwt
-
         return jwt.PyJWK(self._as_jwk(self._public), self._algorithm)
 
     # Reading ----------------------------------------------------------------------------------
@@ -205,8 +197,6 @@ class TokenAuthority:
         return User(claims["sub"], tuple(claims["groups"]))
 
     def _verified_payload(self, token: str) -> bytes:
-        import jwt
-
         try:  # Only the signature is checked: times count by the host's clock, not the machine's.
             payload: bytes = jwt.api_jws.decode(token, self._verifying_jwk, [self._algorithm])
         except jwt.PyJWTError as problem:

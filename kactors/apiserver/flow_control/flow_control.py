@@ -10,7 +10,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/util/flowcontrol/apf_controller.go`` 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from math import ceil
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import attrs
 
@@ -27,10 +27,8 @@ from kactors.apiserver.messages import CheckPath
 from kactors.apiserver.request_info import attributes_of
 from kactors.interpreter import classes
 from kactors.wire import evolve
-
-if TYPE_CHECKING:
-    from kactors.apiserver.flow_control.priority_level import LevelSettings, PriorityLevel
-
+lazy from kactors.apiserver.flow_control.defaults import CATCH_ALL, EXEMPT
+lazy from kactors.apiserver.flow_control.priority_level import LevelSettings, PriorityLevel, TooMany
 
 # The FlowSchema of a request: the first whose rules match it.
 #
@@ -207,8 +205,6 @@ class FlowControl:
         Raises:
             TooManyRequests: the queue is full, or the wait was too long.
         """
-        from kactors.apiserver.flow_control.priority_level import TooMany
-
         level = flow.level
         if level is None:
             yield
@@ -246,8 +242,6 @@ class FlowControl:
         return lent - sum(level.borrowed for level in levels)
 
     def _classify_request(self, user: User, asked: RequestAttributes) -> Flow:
-        from kactors.apiserver.flow_control.defaults import CATCH_ALL
-
         for schema in self._schemas:
             if not matches(schema, user, asked):
                 continue
@@ -265,9 +259,6 @@ class FlowControl:
 
     def _read(self) -> None:
         """Apply changed configuration objects; waiting and running requests are not affected."""
-        from kactors.apiserver.flow_control.defaults import EXEMPT
-        from kactors.apiserver.flow_control.priority_level import PriorityLevel
-
         self._flows.clear()
         levels = {entry.name: entry.object for entry in self._level_cache.select(EVERYTHING)}
         limited = {
@@ -303,8 +294,6 @@ class FlowControl:
 
 def _settings(spec: Object, seats: int, total: int) -> "LevelSettings":
     """Return the settings of a priority level, with its share of all seats."""
-    from kactors.apiserver.flow_control.priority_level import LevelSettings
-
     own = ceil(seats * spec["nominalConcurrencyShares"] / total) if total else 0
     queuing = field(spec, "limitResponse", "queuing") or {}
     limit = spec.get("borrowingLimitPercent")
@@ -318,7 +307,6 @@ def _settings(spec: Object, seats: int, total: int) -> "LevelSettings":
     )
 
 
-RequestT = TypeVar("RequestT", ApiRequest, CheckPath)
 _SCHEMA: Final = "x-kubernetes-pf-flowschema-uid"
 _LEVEL: Final = "x-kubernetes-pf-prioritylevel-uid"
 
@@ -340,7 +328,7 @@ class FlowFilter:
     user_of: Callable[[ApiRequest | ApiWatch | CheckPath], Awaitable[User]]
     objects_of: Callable[[str, str], int]
 
-    async def answer(
+    async def answer[RequestT: (ApiRequest, CheckPath)](
         self, handle: Callable[[RequestT], Awaitable[ApiResponse]], request: RequestT
     ) -> ApiResponse:
         """Handle a request after seats are available for it."""

@@ -9,7 +9,7 @@ k8s.io/apiextensions-apiserver.
 
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.api.codec import decode, encode
 from kactors.api.errors import ApiError, MalformedSelector
@@ -26,10 +26,7 @@ from kactors.apiserver.options import EXACT, ListOptions, Query
 from kactors.apiserver.registry.served_versions import to_served
 from kactors.interpreter import classes
 from kactors.wire import evolve
-
-if TYPE_CHECKING:
-    from kactors.apiserver.converter import Converter
-
+lazy from kactors.apiserver.converter import Converter
 
 _CHANGES: Final = (ADDED, MODIFIED, DELETED)
 

@@ -31,6 +31,7 @@ from kactors.apiserver.subresources.scale import apply_scale, read_scale, update
 from kactors.apiserver.subresources.token import create_token
 from kactors.interpreter import classes
 from kactors.wire import maker
+lazy from kactors.apiserver.handlers.apply import ApplyPatch, read_config
 
 _response: Final = maker(ApiResponse)
 #: The bodies of subresources that are not objects of the resource: (kind, version, structure).
@@ -99,8 +100,6 @@ class Writes:
         """Patch an object or its status; server-side apply may create it."""
         resource = write.resource
         if request.content_type == APPLY:
-            from kactors.apiserver.handlers.apply import ApplyPatch
-
             options = WriteOptions.parse(request.query, "PatchOptions", apply=True)
             _follow(write, options)
             write.is_patch = write.is_apply = True
@@ -166,8 +165,6 @@ class Writes:
         raise UnknownPath
 
     async def _handle_scale(self, write: Write, request: ApiRequest, verb: str) -> ApiResponse:
-        from kactors.apiserver.handlers.apply import read_config
-
         backend, resource = self.store.backend, write.resource
         if verb == "get":
             revision = revision_in(request.query)

@@ -28,7 +28,7 @@ Source: ``staging/src/k8s.io/apiserver/pkg/registry/generic/registry/store.go`` 
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import Final
 
 import attrs
 
@@ -77,9 +77,8 @@ from kactors.apiserver.registry.served_versions import NotConverted, ServedVersi
 from kactors.apiserver.registry.write import KindHooks, Write
 from kactors.apiserver.storage import NO_CLAIMS, Claims, Planned, Stored, Swapped
 from kactors.runtime import Lock, move_on_at
-
-if TYPE_CHECKING:
-    from kactors.apiserver.converter import Converter
+lazy from kactors.api.expressions.values import equal
+lazy from kactors.apiserver.converter import Converter
 
 #: The number of generated names that are tried; upstream's ``maxNameGenerationCreateAttempts``.
 _NAME_ATTEMPTS: Final = 8
@@ -96,7 +95,6 @@ _NO_HOOKS: Final = KindHooks()
 #: is that another write has changed a ResourceQuota.
 _QUOTA_CONFLICT: Final = Swapped(0)
 
-T = TypeVar("T")
 
 Change = Callable[[Object | None], Object]
 """Returns the new object, given the current one or None if there is none.
@@ -152,8 +150,6 @@ class ObjectStore:
         )
 
     def _converter(self, resource: Resource, conversion: Conversion) -> "Converter":
-        from kactors.apiserver.converter import Converter
-
         return Converter(resource, conversion, self.backend.uid, self.backend.resolve_service)
 
     async def from_storage(self, write: Write, obj: Object) -> Object:
@@ -163,7 +159,7 @@ class ObjectStore:
             return to_served(resource, obj)
         return (await self._converter(resource, resource.conversion).from_stored([obj]))[0]
 
-    async def _with_conversions(self, write: Write, work: Callable[[], T]) -> T:
+    async def _with_conversions[T](self, write: Write, work: Callable[[], T]) -> T:
         """Call ``work``, and repeat it after each conversion that it needs from a webhook.
 
         ``work`` is synchronous and cannot call a webhook itself. It raises `NotConverted` instead,
@@ -539,8 +535,6 @@ def _status_is_retyped(write: Write, new: Object, old: Object) -> bool:
     """Return whether a custom status has a change that ``==`` misses, such as 0 to ``false``."""
     if write.resource.structure is None:
         return False
-    from kactors.api.expressions.values import equal  # slow to import
-
     return not equal(new.get("status"), old.get("status"))
 
 

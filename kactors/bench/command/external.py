@@ -5,20 +5,23 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import attrs
 
 from kactors.bench.command.options import BenchOptions
 from kactors.bench.errors import BenchError
-
-if TYPE_CHECKING:
-    from kactors.api.dumps.dump import Dump
-    from kactors.api.objects import Object
-    from kactors.bench.meters.external import ExternalScheduler
-    from kactors.bench.meters.live.kubeconfig import Kubeconfig
-    from kactors.bench.meters.live.target import LiveTarget
-    from kactors.bench.workloads.config import Workload
+lazy from kactors.api.dumps.dump import Dump, read_dump
+lazy from kactors.api.dumps.errors import BadDump
+lazy from kactors.api.objects import Object
+lazy from kactors.bench.meters.external import DEFAULT_NAME, ExternalScheduler, read_scheduler
+lazy from kactors.bench.meters.live import run
+lazy from kactors.bench.meters.live.kubeconfig import Kubeconfig
+lazy from kactors.bench.meters.live.owned import LABEL
+lazy from kactors.bench.meters.live.target import LiveTarget
+lazy from kactors.bench.meters.process_usage import is_running
+lazy from kactors.bench.workloads.config import Workload
+lazy from kactors.scenario.errors import InvalidScenario
+lazy from kactors.scenario.manifest_files import manifests
 
 
 def external_schedulers(
@@ -29,8 +32,6 @@ def external_schedulers(
     Raises:
         BenchError: a command, its configuration or a manifest is invalid.
     """
-    from kactors.bench.meters.external import read_scheduler
-
     return [
         read_scheduler(
             text,
@@ -53,9 +54,6 @@ def require_distinct(names: Sequence[str]) -> None:
 
 def dump_of(file: Path) -> Dump:
     """Read the file of --cluster, or raise a `BenchError`."""
-    from kactors.api.dumps.dump import read_dump
-    from kactors.api.dumps.errors import BadDump
-
     try:
         return read_dump(file)
     except BadDump as problem:
@@ -65,9 +63,6 @@ def dump_of(file: Path) -> Dump:
 def _manifests(options: BenchOptions) -> tuple[Object, ...]:
     if not options.scheduler_manifests:
         return ()
-    from kactors.scenario.errors import InvalidScenario
-    from kactors.scenario.manifest_files import manifests
-
     try:
         objects = manifests(*options.scheduler_manifests)
     except InvalidScenario as problem:
@@ -88,12 +83,6 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[l
     Raises:
         BenchError: the kubeconfig or the scheduler is invalid, or options contradict each other.
     """
-    from kactors.bench.meters.external import DEFAULT_NAME
-    from kactors.bench.meters.live.kubeconfig import Kubeconfig
-    from kactors.bench.meters.live.owned import LABEL
-    from kactors.bench.meters.live.target import LiveTarget
-    from kactors.bench.meters.process_usage import is_running
-
     if options.scheduler_config is not None and not options.schedulers:
         raise BenchError(
             "a live cluster has its own configuration: --scheduler-config needs --scheduler there"
@@ -139,10 +128,6 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[l
 
 def remove_leftovers(options: BenchOptions, file: Path) -> None:
     """Remove the objects that killed measurements have left in the cluster of a kubeconfig."""
-    from kactors.bench.meters.live import run
-    from kactors.bench.meters.live.kubeconfig import Kubeconfig
-    from kactors.bench.meters.live.owned import LABEL
-
     kubeconfig = Kubeconfig.read(file)
     _ask(options, kubeconfig, f"delete all objects with the label {LABEL}")
     count = run.remove_leftovers(kubeconfig)

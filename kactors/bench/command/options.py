@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Final
+from typing import IO, Final
 
 import attrs
+lazy from rich.table import Table
 
 from kactors.bench.errors import BenchError
 from kactors.console.safe_output import is_stdout
 from kactors.search.display import Display
-
-if TYPE_CHECKING:
-    from rich.table import Table
-
-    from kactors.bench.settings import Settings
-    from kactors.search.runner import Runner
+lazy from kactors.api.features import MINOR
+lazy from kactors.bench.results.comparison import ROUNDS_ENOUGH, can_differ
+lazy from kactors.bench.settings import Settings, load_plugin
+lazy from kactors.bench.workloads.config import ignored_settings, read_scheduler_config
+lazy from kactors.search.runner import Runner
 
 #: The percentage by which a result may be worse than the baseline. Between two calls a machine's
 #: speed can drift by a few percent in all rounds alike, which no statistical test can tell.
@@ -107,8 +107,6 @@ class BenchOptions:
     @property
     def minor(self) -> int:
         """The second number of the chosen release of Kubernetes."""
-        from kactors.api.features import MINOR
-
         return MINOR if self.kubernetes is None else int(self.kubernetes.partition(".")[2])
 
     def settings(self) -> Settings:
@@ -117,9 +115,6 @@ class BenchOptions:
         Raises:
             BenchError: the configuration is invalid, or a plugin cannot be imported.
         """
-        from kactors.bench.settings import Settings, load_plugin
-        from kactors.bench.workloads.config import ignored_settings, read_scheduler_config
-
         file = self.scheduler_config
         return Settings(
             config=None if file is None else read_scheduler_config(file),
@@ -139,8 +134,6 @@ class BenchOptions:
         Raises:
             BenchError: the baseline lacks it, or there are too few rounds.
         """
-        from kactors.bench.results.comparison import ROUNDS_ENOUGH, can_differ
-
         if self.fail_on_regression and not before:
             raise BenchError(f"the baseline has no results for {name}: record it again")
         if self.fail_on_regression and not can_differ(before, self.rounds):

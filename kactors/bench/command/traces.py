@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from math import isfinite
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
@@ -26,13 +26,25 @@ from kactors.console.safe_output import write_text
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
 from kactors.system.signals import interrupts
-
-if TYPE_CHECKING:
-    from kactors.api.objects import Object
-    from kactors.bench.traces.events import Trace
-    from kactors.bench.traces.inflation import Inflation
-    from kactors.bench.traces.results.comparing import Comparison, Contender
-    from kactors.bench.traces.simulation.policies import Policy
+lazy from kactors.api.objects import Object
+lazy from kactors.bench.command.trace_figures import PodTable, as_csv, as_text
+lazy from kactors.bench.command.trace_remarks import remarks
+lazy from kactors.bench.command.trace_report import draw_trace_report
+lazy from kactors.bench.traces import cells
+lazy from kactors.bench.traces.events import NodeChange, Notes, Trace, initial_nodes, make_node
+lazy from kactors.bench.traces.generator import generate
+lazy from kactors.bench.traces.gpu_sharing import share_gpus
+lazy from kactors.bench.traces.inflation import Inflation
+lazy from kactors.bench.traces.readers.loading import load_trace, read_events
+lazy from kactors.bench.traces.readers.objects import replayed_node
+lazy from kactors.bench.traces.results.baseline_file import read_baseline
+lazy from kactors.bench.traces.results.comparing import Comparison, Contender, earlier_rounds
+lazy from kactors.bench.traces.simulation.external_replay import ExternalContender
+lazy from kactors.bench.traces.simulation.policies import (
+    Policy,
+    parts_without_effect,
+    read_policies,
+)
 
 #: A change of a node after more than ten years has a date, which counts from 1970.
 _DATES_FROM_NS: Final = 10 * 365 * 86_400 * 10**9
@@ -44,10 +56,6 @@ def compare_on_trace(options: BenchOptions) -> Judgement:
     Raises:
         BenchError: the trace, a policy or the baseline is invalid.
     """
-    from kactors.bench.command.trace_figures import PodTable, as_text
-    from kactors.bench.command.trace_remarks import remarks
-    from kactors.bench.traces.simulation.policies import read_policies
-
     session = Session(options)
     has_ours = options.policies or options.plugins or not options.schedulers
     with options.runner.enforced():
@@ -98,11 +106,6 @@ def _prepare(
     whole: Trace, inflation: Inflation | None, contenders: Sequence[Contender], session: Session
 ) -> Comparison:
     """Check the trace, the policies and the baseline, and print what is known before a replay."""
-    from kactors.bench.traces.gpu_sharing import share_gpus
-    from kactors.bench.traces.results.baseline_file import read_baseline
-    from kactors.bench.traces.results.comparing import Comparison, earlier_rounds
-    from kactors.bench.traces.simulation.policies import Policy, parts_without_effect
-
     options = session.options
     trace = share_gpus(whole) if options.share_gpus else whole
     comparison = Comparison(trace, options.seed, inflation=inflation)
@@ -156,8 +159,6 @@ def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list
     """Return the policies, followed by the executables of --scheduler."""
     if not options.schedulers:
         return list(policies)
-    from kactors.bench.traces.simulation.external_replay import ExternalContender
-
     schedulers = external_schedulers(options)
     for scheduler in schedulers if policies and options.kubernetes is None else ():
         if scheduler.minor is not None and scheduler.minor < options.minor:
@@ -176,9 +177,6 @@ def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list
 
 def _write_files(comparison: Comparison, session: Session, *, is_final: bool) -> None:
     """Add the results so far to the session, and write them in the place of earlier ones."""
-    from kactors.bench.command.trace_figures import as_csv
-    from kactors.bench.command.trace_report import draw_trace_report
-
     options = session.options
     results = (result for outcome in comparison.outcomes for result in outcome.results)
     session.has_scheduled = any(result["waiting_s"]["count"] for result in results)
@@ -194,8 +192,6 @@ def _write_files(comparison: Comparison, session: Session, *, is_final: bool) ->
 
 @contextmanager
 def _open_trace(options: BenchOptions) -> Iterator[Trace]:
-    from kactors.bench.traces.readers.loading import load_trace
-
     if options.generate is not None:
         yield _generated_trace(options, options.generate)
         return
@@ -221,10 +217,6 @@ def _open_trace(options: BenchOptions) -> Iterator[Trace]:
 
 def _generated_trace(options: BenchOptions, description: str) -> Trace:
     """Return a generated workload, on the nodes of the files and options."""
-    from kactors.bench.traces.events import NodeChange, Notes, initial_nodes
-    from kactors.bench.traces.generator import generate
-    from kactors.bench.traces.readers.loading import read_events
-
     if options.speedup is not None or options.priorities:
         raise BenchError("--speedup and --priority are for files: set rate= and priority=")
     default = None if options.traces or options.cluster else GENERATED_NODES
@@ -261,9 +253,6 @@ def _generated_trace(options: BenchOptions, description: str) -> Trace:
 
 def _nodes(options: BenchOptions, count: int | None) -> list[Object]:
     """Return the nodes of --cluster, and those of --nodes."""
-    from kactors.bench.traces import cells
-    from kactors.bench.traces.events import make_node
-
     if count is None and options.node_size is not None:
         raise BenchError("--node-size needs --nodes")
     capacity = []
@@ -283,8 +272,6 @@ def _nodes(options: BenchOptions, count: int | None) -> list[Object]:
 
 
 def _dumped_nodes(file: Path, options: BenchOptions) -> list[Object]:
-    from kactors.bench.traces.readers.objects import replayed_node
-
     dump = dump_of(file)
     if dump.of("Pod"):
         options.display.say(
@@ -294,8 +281,6 @@ def _dumped_nodes(file: Path, options: BenchOptions) -> list[Object]:
 
 
 def _until_ns(text: str | None) -> int | None:
-    from kactors.bench.traces import cells
-
     try:
         return None if text is None else max(cells.duration(text), 1)
     except ValueError as problem:
@@ -303,8 +288,6 @@ def _until_ns(text: str | None) -> int | None:
 
 
 def _inflation(text: str | None) -> Inflation | None:
-    from kactors.bench.traces.inflation import Inflation
-
     if text is None:
         return None
     # The percent sign is required, because 1.3 could mean 130 %.
@@ -315,8 +298,6 @@ def _inflation(text: str | None) -> Inflation | None:
 
 
 def _priorities(texts: tuple[str, ...]) -> Mapping[str, int]:
-    from kactors.bench.traces import cells
-
     try:
         named = cells.pairs(",".join(texts))
         return {name: cells.priority(text) for name, text in named.items()}

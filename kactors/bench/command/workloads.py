@@ -6,9 +6,11 @@ import textwrap
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
+lazy from rich.box import SIMPLE_HEAD
+lazy from rich.table import Table
 
 from kactors.api.pods import is_terminal
 from kactors.bench.command.external import dump_of, live_targets
@@ -20,13 +22,18 @@ from kactors.console.safe_output import write_text
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
 from kactors.system.signals import interrupts
-
-if TYPE_CHECKING:
-    from rich.table import Table
-
-    from kactors.bench.results.rounds import Earlier, Rounds
-    from kactors.bench.settings import Settings
-    from kactors.bench.workloads.config import Workload, WorkloadEntry
+lazy from kactors.bench.command import workload_figures as figures
+lazy from kactors.bench.command.report import draw_report
+lazy from kactors.bench.command.workload_figures import by_workload
+lazy from kactors.bench.data_items import as_data_items
+lazy from kactors.bench.results.record import CPU_PER_POD, LIVE, WorkloadRecord
+lazy from kactors.bench.results.rounds import Earlier, Rounds, read_earlier
+lazy from kactors.bench.run import run_workload
+lazy from kactors.bench.settings import Settings
+lazy from kactors.bench.workloads.cases import workload_of, workload_on
+lazy from kactors.bench.workloads.config import LabelFilter, Workload, WorkloadEntry, read_entries
+lazy from kactors.bench.workloads.gates import without_effect
+lazy from kactors.bench.workloads.operations import CreateNodes, CreateObjects, CreatePods
 
 #: Pipes and logs have 80 columns, in which a table has room for this many executables.
 _WIDTH: Final = 80
@@ -39,13 +46,6 @@ def measure_workloads(options: BenchOptions) -> Judgement | None:
     Raises:
         BenchError: the options or their files are invalid.
     """
-    from kactors.bench.command.report import draw_report
-    from kactors.bench.command.workload_figures import by_workload
-    from kactors.bench.data_items import as_data_items
-    from kactors.bench.results.record import CPU_PER_POD, LIVE
-    from kactors.bench.results.rounds import read_earlier
-    from kactors.bench.settings import Settings
-
     session = Session(options)
     results: list[Rounds] = []
     with options.runner.enforced():
@@ -124,8 +124,6 @@ def _chosen_workloads(options: BenchOptions) -> list[Workload]:
 
 def _setup(chosen: Sequence[Workload], options: BenchOptions) -> dict[str, object]:
     """Return what a baseline must have in common with this run, beyond the names of workloads."""
-    from kactors.bench.workloads.operations import CreateNodes, CreateObjects, CreatePods
-
     setup: dict[str, object] = {"--masters": options.masters}
     for workload in chosen:
         steps = workload.operations
@@ -170,8 +168,6 @@ def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Wor
         BenchError: the file is not a dump, the cluster has no free capacity, or both the dump and
             the number of nodes are given.
     """
-    from kactors.bench.workloads.cases import workload_of, workload_on
-
     if dump is None:
         return workload_of(case, nodes or NODES, pods)
     if nodes is not None:
@@ -194,8 +190,6 @@ def _choose(
     Raises:
         BenchError: the file is invalid, or does not exist.
     """
-    from kactors.bench.workloads.config import LabelFilter, read_entries
-
     known = read_entries(config)
     default = "" if name is not None or every else UPSTREAM_FILTER
     matches = LabelFilter.parse(default if labels is None else labels)
@@ -225,8 +219,6 @@ def _listing(entries: Sequence[WorkloadEntry]) -> str:
 
 def _name_gates(chosen: Sequence[Workload], options: BenchOptions) -> None:
     """Warn of feature gates in the workloads that have no effect."""
-    from kactors.bench.workloads.gates import without_effect
-
     gates = dict.fromkeys(gate for workload in chosen for gate in without_effect(workload.gates))
     if gates:
         options.display.say(f"warning: these feature gates have no effect: {', '.join(gates)}")
@@ -236,9 +228,6 @@ def _run(
     workload: Workload, contenders: Sequence[Settings], session: Session, begun: list[Rounds]
 ) -> None:
     """Run all rounds of a workload; ``begun`` gets the results even if this is interrupted."""
-    from kactors.bench.results.record import WorkloadRecord
-    from kactors.bench.run import run_workload
-
     options, results = session.options, _empty_rounds(workload, contenders)
     label, turns = f"scheduling pods of {workload.title}", _turns(len(results), options.rounds)
     with options.display.counting(label, workload.pods * len(turns)) as reach:
@@ -265,8 +254,6 @@ def _run(
 
 def _empty_rounds(workload: Workload, contenders: Sequence[Settings]) -> list[Rounds]:
     """Return a place for the runs of each executable, or of the only scheduler."""
-    from kactors.bench.results.rounds import Rounds
-
     programs = (settings.target and settings.target.scheduler for settings in contenders)
     return [Rounds(workload, scheduler=program.name if program else "") for program in programs]
 
@@ -292,8 +279,6 @@ def _update_progress(reach: Callable[[int], None], before: int, count: int) -> N
 
 def _show(results: Sequence[Rounds], earlier: Earlier, options: BenchOptions) -> None:
     """Print the figures of each workload below its name, and then what they mean."""
-    from kactors.bench.command import workload_figures as figures
-
     show = options.display.show
     for group in figures.by_workload(results):
         if not any(result.measured for result in group):
@@ -324,9 +309,6 @@ def _wrapped(text: str) -> str:
 
 def _table(headings: Sequence[str], rows: Sequence[Sequence[str]]) -> Table:
     """Return a table with labels in its first column, and numbers in the others."""
-    from rich.box import SIMPLE_HEAD
-    from rich.table import Table
-
     table = Table(box=SIMPLE_HEAD, padding=(0, 1, 0, 0), show_header=any(headings))
     for column, name in enumerate(headings):
         table.add_column(name, justify="right" if column else "left", overflow="fold")

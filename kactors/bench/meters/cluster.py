@@ -44,6 +44,7 @@ from kactors.scheduler.scheduler import Scheduler, SchedulerContext
 from kactors.storage.disk_faults import SsdLatency
 from kactors.transport.latency import Constant
 from kactors.transport.link import same_everywhere
+lazy from kactors.apiserver.http.front import HttpFront
 
 #: The host of the benchmark, which creates pods and looks on.
 CLIENT: Final = "client"
@@ -154,8 +155,6 @@ class BenchCluster:
 
     def serve_http(self, world: World, host: str) -> str:
         """Let the programs of a host use the API with all permissions; return their kubeconfig."""
-        from kactors.apiserver.http.front import HttpFront  # a tenth of all modules
-
         token, replica = self._authority.for_user(admin_user()), self._replicas[0]
         config = HttpFrontConfig(
             apiserver=replica,

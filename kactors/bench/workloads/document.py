@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator
 from functools import partial
 from pathlib import Path as FilePath
-from typing import Any, Final, Self
+from typing import Any, Self
 
 import attrs
 
@@ -16,7 +16,7 @@ from kactors.api.other_tools import other_tool_advice
 from kactors.bench.errors import BrokenConfig
 from kactors.wire.documents import MalformedDocument, Path, read_documents
 
-_REQUIRED: Final = object()
+_REQUIRED = sentinel("_REQUIRED")
 
 
 @attrs.frozen

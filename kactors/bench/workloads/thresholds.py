@@ -4,7 +4,7 @@ Source: kubernetes test/integration/scheduler_perf/scheduler_perf.go (``applyThr
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Final, Self
+from typing import Final, Self
 
 import attrs
 
@@ -12,9 +12,7 @@ from kactors.bench.data_items import DataItem
 from kactors.bench.notices import omission
 from kactors.bench.workloads.document import Part
 from kactors.evidence.notice import Notice
-
-if TYPE_CHECKING:
-    from kactors.bench.workloads.config import Workload
+lazy from kactors.bench.workloads.config import Workload
 
 ALGORITHM: Final = "algorithm"
 #: Upstream has no such metric, so a threshold for it is one that was chosen for kactors.

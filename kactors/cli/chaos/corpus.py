@@ -19,6 +19,14 @@ from kactors.cli.common.searching import (
     seeds_option,
     shrink_option,
 )
+lazy from kactors.faults.names import choose_faults
+lazy from kactors.operators import PATTERNS
+lazy from kactors.operators.planted_bugs import perturb_planted
+lazy from kactors.scenario.corpus.campaign import catch_bug, chosen_bugs, corpus_hunt
+lazy from kactors.scenario.corpus.planted_bugs import Limits
+lazy from kactors.scenario.storms.storm import storm_fault_names
+lazy from kactors.search.planted_bugs import check_all
+lazy from kactors.search.runner import Group
 
 _SEEDS: Final = 20
 
@@ -66,15 +74,6 @@ def corpus(
       2  usage error, or a bug that does not fit the code
       3  inconclusive: runs are missing, or the campaign was interrupted
     """
-    from kactors.faults.names import choose_faults
-    from kactors.operators import PATTERNS
-    from kactors.operators.planted_bugs import perturb_planted
-    from kactors.scenario.corpus.campaign import catch_bug, chosen_bugs, corpus_hunt
-    from kactors.scenario.corpus.planted_bugs import Limits
-    from kactors.scenario.storms.storm import storm_fault_names
-    from kactors.search.planted_bugs import check_all
-    from kactors.search.runner import Group
-
     check_seeds(seeds, search)
     seeds = tuple(seeds or range(search.seed, search.seed + (search.runs or _SEEDS)))
     offered = dict.fromkeys((*storm_fault_names(), *PATTERNS))

@@ -25,6 +25,10 @@ from kactors.cli.common.searching import (
     shrink_option,
 )
 from kactors.cli.common.shared_options import is_given, refuse_given
+lazy from kactors.scenario.campaigns.hunt import ScenarioHunt, seeds_for
+lazy from kactors.scenario.report.terminal import campaign_lines
+lazy from kactors.search.python_source import PythonSource, names_subject
+lazy from kactors.search.user_code import CannotLoad
 
 
 class _ScenarioOrSubject(ScenarioFile):
@@ -32,8 +36,6 @@ class _ScenarioOrSubject(ScenarioFile):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Path:
         """Return the path."""
-        from kactors.search.python_source import names_subject
-
         return Path(value) if names_subject(Path(value)) else super().convert(value, param, ctx)
 
 
@@ -93,17 +95,12 @@ def hunt(
       2  usage error, or an invalid file
       3  inconclusive: nothing was tested, runs are missing, or the hunt was interrupted
     """
-    from kactors.search.python_source import names_subject
-
     if any(map(names_subject, paths)):
         keep_going = settings.pop("keep_going")
         refuse_given(["seeds", *settings], "is for scenarios, and not for a Subject")
         context.exit(
             _hunt_in_file(paths, search, shrink=shrink is not False, keep_going=keep_going)
         )
-
-    from kactors.scenario.campaigns.hunt import ScenarioHunt, seeds_for
-    from kactors.scenario.report.terminal import campaign_lines
 
     check_seeds(seeds, search)
     runner, runs = search.runner, search.runs_wanted
@@ -122,9 +119,6 @@ def hunt(
 
 def _hunt_in_file(paths: Sequence[Path], search: Search, *, shrink: bool, keep_going: bool) -> int:
     """Hunt in the subject of a Python file; return the exit status."""
-    from kactors.search.python_source import PythonSource
-    from kactors.search.user_code import CannotLoad
-
     if len(paths) > 1:
         raise click.UsageError("a Subject is searched by itself: give only its file")
     try:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from difflib import get_close_matches
 from pathlib import Path
 from shutil import get_terminal_size
-from typing import IO, TYPE_CHECKING, Final
+from typing import IO, Final
 
 import click
 
@@ -18,9 +18,13 @@ from kactors.cli.common.scenarios import ScenarioFile, broken_files_end
 from kactors.cli.common.shared_options import warn_given
 from kactors.console.safe_output import NewFile, is_stdout, replace_files, write_json, write_text
 from kactors.console.terminal_text import shell_command
-
-if TYPE_CHECKING:
-    from kactors.scenario.reference import ReferenceEntry
+lazy from kactors.faults import FAULTS
+lazy from kactors.faults.names import MEANINGS
+lazy from kactors.scenario.loader import find_files, load
+lazy from kactors.scenario.oracles import ORACLES
+lazy from kactors.scenario.reference import ReferenceEntry, entries, own, phrase, shared
+lazy from kactors.scenario.shipped import shipped_scenarios
+lazy from kactors.scenario.yaml_format import json_schema
 
 #: A copy of the topics of `kactors.scenario.reference`, which is imported late.
 TOPICS: Final = (
@@ -82,8 +86,6 @@ def show_list(
         warn_given(["topic", "folder", "json_file"], "with --copy")
         _copy_to_working_directory(copy)
     elif topic == "schema":
-        from kactors.scenario.yaml_format import json_schema
-
         warn_given(["folder"], "with a topic")
         write_text(json_schema(), json_file or sys.stdout)
     elif topic is not None:
@@ -94,10 +96,6 @@ def show_list(
 
 
 def _show_overview(context: click.Context, folder: Path | None, json_file: IO[str] | None) -> None:
-    from kactors.faults import FAULTS
-    from kactors.scenario.loader import load
-    from kactors.scenario.oracles import ORACLES
-
     with broken_files_end(context):
         scenarios = {name: load(path).summary for name, path in _scenarios(folder).items()}
     overview = {
@@ -117,8 +115,6 @@ def _show_overview(context: click.Context, folder: Path | None, json_file: IO[st
 
 def _show_topic(topic: str, names: Sequence[str], json_file: IO[str] | None) -> None:
     """Print the entries of a topic, or some of them."""
-    from kactors.scenario.reference import entries, phrase, shared
-
     known = {entry.name: entry for entry in entries(topic)}
     for name in names:
         if name not in known:
@@ -135,16 +131,12 @@ def _show_topic(topic: str, names: Sequence[str], json_file: IO[str] | None) -> 
         for parameter in common:
             echo(_wrap_text(phrase(parameter), 4))
     if topic == "faults" and not names:
-        from kactors.faults.names import MEANINGS
-
         echo("\nNames for --fault and for a Storm; each search accepts those that it has:")
         for name, meaning in MEANINGS.items():
             echo(_wrap_text(f"{name}: {meaning}", 4))
 
 
 def _show_entry(topic: str, entry: ReferenceEntry) -> None:
-    from kactors.scenario.reference import own, phrase
-
     echo(_wrap_text(f"{entry.name}: {entry.text}", 0))
     for parameter in own(topic, entry):
         echo(_wrap_text(phrase(parameter), 4))
@@ -167,9 +159,6 @@ def _wrap_text(text: str, indent: int) -> str:
 
 def _scenarios(folder: Path | None) -> dict[str, Path]:
     """Return the scenarios of a directory by path, or the built-in ones by name."""
-    from kactors.scenario.loader import find_files
-    from kactors.scenario.shipped import shipped_scenarios
-
     here = Path("scenarios")
     if folder is None and not here.is_dir():
         return shipped_scenarios()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 import attrs
 import click
@@ -36,10 +36,15 @@ from kactors.cli.common.shared_options import (
 )
 from kactors.console.safe_output import write_json
 from kactors.system.signals import interrupts
-
-if TYPE_CHECKING:
-    from kactors.evidence.acceptance import Acceptance
-    from kactors.search.replay_file import SavedFailure
+lazy from kactors.evidence.acceptance import Acceptance
+lazy from kactors.scenario.campaigns.seed_runs import of_file
+lazy from kactors.scenario.replaying import Repetition
+lazy from kactors.scenario.runner.run import Options
+lazy from kactors.search.campaign import Campaign
+lazy from kactors.search.replay_file import Explanation, SavedFailure
+lazy from kactors.search.runner import Runner
+lazy from kactors.search.saved_runs import Replayed, replay_saved
+lazy from kactors.search.subject_hunt import failures_text, verdict_text
 
 __all__ = ["replay"]
 
@@ -105,10 +110,6 @@ def replay(
             _replay_saved(saved, json_file, report, logs, strict=strict, acceptance=acceptance)
         )
 
-    from kactors.scenario.campaigns.seed_runs import of_file
-    from kactors.scenario.replaying import Repetition
-    from kactors.scenario.runner.run import Options
-
     with broken_files_end(context):
         repetition = Repetition.of(source, folder, images)
         loaded, seed = repetition.loaded, repetition.seed
@@ -140,12 +141,6 @@ def _replay_saved(
     acceptance: Acceptance,
 ) -> int:
     """Repeat the failure of a subject that is not a scenario; return the exit status."""
-    from kactors.search.campaign import Campaign
-    from kactors.search.replay_file import Explanation
-    from kactors.search.runner import Runner
-    from kactors.search.saved_runs import Replayed, replay_saved
-    from kactors.search.subject_hunt import failures_text, verdict_text
-
     runner = Runner(strict=strict, acceptance=acceptance)
     try:
         with opened(saved) as (source, schedule):

@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 from functools import partial
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import IO
+lazy from tempfile import TemporaryDirectory
 
 import attrs
 import click
@@ -53,12 +54,17 @@ from kactors.console.terminal_text import shell_command
 from kactors.evidence.notice import Notice
 from kactors.search.limits import BUDGET_GRACE_S, Limits
 from kactors.system.signals import interrupts
-
-if TYPE_CHECKING:
-    from kactors.evidence.acceptance import Acceptance
-    from kactors.scenario.loader import LoadedScenario
-    from kactors.scenario.runner.outcome import Outcome
-    from kactors.scenario.runner.run import Options
+lazy from kactors.cluster.live.errors import LiveClusterError
+lazy from kactors.cluster.live.machines.tools import check_tools
+lazy from kactors.evidence.acceptance import Acceptance
+lazy from kactors.images import ImageError
+lazy from kactors.scenario import run_files
+lazy from kactors.scenario.campaigns.seed_runs import of_file
+lazy from kactors.scenario.live.run import LiveOptions, run_live
+lazy from kactors.scenario.loader import LoadedScenario, load
+lazy from kactors.scenario.replaying import image_warnings
+lazy from kactors.scenario.runner.outcome import Outcome
+lazy from kactors.scenario.runner.run import Options
 
 
 @click.command(cls=RunCommand)
@@ -170,12 +176,6 @@ def run(
     """
     run_if_release(context, scenario, acceptance=acceptance)
 
-    from kactors.scenario import run_files
-    from kactors.scenario.campaigns.seed_runs import of_file
-    from kactors.scenario.loader import load
-    from kactors.scenario.replaying import image_warnings
-    from kactors.scenario.runner.run import Options
-
     search = Search(
         max_time=max_time,
         replays=replays,
@@ -270,13 +270,6 @@ def _run_live(
     loaded: LoadedScenario, seed: int, runtime: str, options: Options, limits: Limits
 ) -> Outcome:
     """Run a scenario on a new live cluster, after printing the parts that are impossible there."""
-    from tempfile import TemporaryDirectory
-
-    from kactors.cluster.live.errors import LiveClusterError
-    from kactors.cluster.live.machines.tools import check_tools
-    from kactors.images import ImageError
-    from kactors.scenario.live.run import LiveOptions, run_live
-
     real = runtime == "containerd"
     with interrupts() as interrupted, StatusLine() as line, TemporaryDirectory() as directory:
 

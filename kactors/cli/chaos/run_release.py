@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 import click
@@ -22,18 +22,19 @@ from kactors.console.safe_output import is_stdout
 from kactors.console.search_options import JOBS
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
-from kactors.interpreter.garbage import loading_modules
 from kactors.resilience import DUMP_COMMAND
 from kactors.search.limits import Limits, TimeUp
 from kactors.system import platforms
 from kactors.system.signals import interrupts
-
-if TYPE_CHECKING:
-    from kactors.evidence.acceptance import Acceptance
-    from kactors.resilience.command import Earlier
-    from kactors.resilience.inputs.reading import Reading
-    from kactors.resilience.report.result import Result
-
+lazy from kactors.evidence.acceptance import Acceptance
+lazy from kactors.resilience.command import WRITERS, BadOptions, Earlier, check_release, write_files
+lazy from kactors.resilience.inputs.reading import Reading
+lazy from kactors.resilience.report.result import Result
+lazy from kactors.resilience.report.text import finding_lines, table_lines
+lazy from kactors.resilience.repository.old_release import at_revision
+lazy from kactors.scenario.manifest_rendering import RenderingLost
+lazy from kactors.scenario.path_kinds import is_release
+lazy from kactors.search.overruns import killed_if_stuck
 
 _FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
 #: Those of `kactors.resilience.runs.events`, which the help should not wait for.
@@ -257,8 +258,6 @@ class ScenarioOrRelease(ScenarioFile):
 
 def run_if_release(context: click.Context, path: Path, *, acceptance: Acceptance) -> None:
     """Check a release and end the command; return at once if the path is a scenario."""
-    from kactors.scenario.path_kinds import is_release
-
     if not is_release(path):
         refuse_given(_OPTIONS, f"is for charts and manifests, and {path} is a scenario.")
         return
@@ -276,8 +275,6 @@ def _reader_of_revision(
 ) -> Callable[[Reading], Earlier] | None:
     if not isinstance(options["previous"], str):
         return None
-    from kactors.resilience.repository.old_release import at_revision
-
     return partial(at_revision, path, options, look)
 
 
@@ -285,12 +282,6 @@ def _run_release(context: click.Context, path: Path, acceptance: Acceptance) -> 
     """Check a release with the options of the command; return the exit status."""
     limits = Limits()
     limits.limit(context.params["max_time"])
-    with loading_modules():
-        from kactors.resilience.command import WRITERS, BadOptions, check_release, write_files
-        from kactors.resilience.report.text import finding_lines, table_lines
-        from kactors.scenario.manifest_rendering import RenderingLost
-        from kactors.search.overruns import killed_if_stuck
-
     options: dict[str, Any] = context.params | {"acceptance": acceptance}
     headlines = []
     is_quiet = any(is_stdout(options[name]) for name in ("json_file", *WRITERS))

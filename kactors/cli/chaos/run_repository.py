@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
 
@@ -12,13 +12,15 @@ from kactors.cli.common.progress import StatusLine
 from kactors.cli.common.scenarios import BROKEN
 from kactors.cli.common.shared_options import refuse_given
 from kactors.errors import KactorsError
-from kactors.interpreter.garbage import loading_modules
 from kactors.search.limits import Limits
 from kactors.system.signals import interrupts
-
-if TYPE_CHECKING:
-    from kactors.evidence.acceptance import Acceptance
-    from kactors.resilience.report.result import Result
+lazy from kactors.evidence.acceptance import Acceptance
+lazy from kactors.resilience.command import BadOptions
+lazy from kactors.resilience.report.result import Result
+lazy from kactors.resilience.report.text import finding_lines, table_lines
+lazy from kactors.resilience.repository import summary
+lazy from kactors.resilience.repository.survey import Survey
+lazy from kactors.search.overruns import killed_if_stuck
 
 _OF_ONE_RELEASE: Final = (
     "values",
@@ -37,13 +39,6 @@ def run_repository(context: click.Context, root: Path, acceptance: Acceptance) -
     refuse_given(_OF_ONE_RELEASE, "is for a single application: leave it out, or leave out --all.")
     limits = Limits()
     limits.limit(context.params["max_time"])
-    with loading_modules():
-        from kactors.resilience.command import BadOptions
-        from kactors.resilience.report.text import finding_lines, table_lines
-        from kactors.resilience.repository import summary
-        from kactors.resilience.repository.survey import Survey
-        from kactors.search.overruns import killed_if_stuck
-
     options, is_shown = context.params | {"acceptance": acceptance}, prints_text()
 
     def look(progress: str) -> bool:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from pkgutil import resolve_name
 from tempfile import TemporaryDirectory
-from typing import IO, TYPE_CHECKING, Any, Final
+from typing import IO, Any, Final
 
 import attrs
 import click
@@ -20,10 +20,14 @@ from kactors.cli.protocols.raft import fix_hash_seed
 from kactors.console.safe_output import write_text
 from kactors.console.terminal_text import printable
 from kactors.errors import KactorsError
-from kactors.search.replay_file import BrokenReplayFile, SavedFailure, open_saved
-
-if TYPE_CHECKING:
-    from kactors.search.replay_file import Explanation, SubjectSource
+from kactors.search.replay_file import (
+    BrokenReplayFile,
+    Explanation,
+    SavedFailure,
+    SubjectSource,
+    open_saved,
+)
+lazy from kactors.testing.raft.report.failure_text import read_failure_text
 
 #: The field ``subject`` of a replay file -> the class that opens it, which is imported on use.
 SOURCES: Final[Mapping[str, str]] = {
@@ -54,8 +58,6 @@ def saved_failure_in(path: Path, subject: str) -> SavedFailure | None:
     """Return the failure in a file; None if the file is a scenario, or does not exist."""
     saved = SavedFailure.read(path)
     if is_raft_text(path):
-        from kactors.testing.raft.report.failure_text import read_failure_text
-
         try:
             saved = read_failure_text(path)
         except BrokenReplayFile as problem:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from math import inf
 from pathlib import Path
 from time import monotonic, time  # noqa: TID251 - a time limit is real time, which no run sees
-from typing import IO, TYPE_CHECKING, Any
+from typing import IO, Any
 
 import attrs
 import click
@@ -48,9 +48,10 @@ from kactors.console.terminal_text import shell_command
 from kactors.search.delta_debugging import RUNS_MAX
 from kactors.search.job_files import YAML_SUFFIXES, split_selector, suffix_for
 from kactors.search.replay_file import SavedFailure
-
-if TYPE_CHECKING:
-    from kactors.search.saved_runs import Smaller
+lazy from kactors.scenario.campaigns.shrink_file import shrink_file
+lazy from kactors.scenario.shipped import shipped_scenarios
+lazy from kactors.search.runner import Runner
+lazy from kactors.search.saved_runs import Smaller, shrink_saved
 
 
 class _FailureFile(ScenarioFile):
@@ -107,8 +108,6 @@ def shrink(
       2  usage error, or an invalid file
       3  interrupted before the first run had ended
     """
-    from kactors.search.saved_runs import Smaller
-
     saved = saved_failure_in(file, subject)
     path = out or _default_path(file, is_scenario=saved is None)
     smallest: Smaller | None = None
@@ -160,8 +159,6 @@ def shrink(
 def _default_path(source: Path, *, is_scenario: bool) -> Path:
     if not is_scenario:
         return source.with_name(f"{source.stem}_shrunk.json")
-    from kactors.scenario.shipped import shipped_scenarios
-
     folder = Path() if source in shipped_scenarios().values() else source.parent
     file, name = split_selector(source)
     return folder / f"{name or file.stem}_shrunk{'.yaml' if _is_yaml(file) else '.py'}"
@@ -182,8 +179,6 @@ def _shrink_scenario(
     images: tuple[str, ...],
     report: IO[str] | None,
 ) -> Smaller | None:
-    from kactors.scenario.campaigns.shrink_file import shrink_file
-
     until = inf if max_time is None else time() + max_time
     smallest = shrink_file(
         str(file),
@@ -213,9 +208,6 @@ def _shrink_saved(
     report: IO[str] | None,
     **for_scenarios: object,
 ) -> Smaller | None:
-    from kactors.search.runner import Runner
-    from kactors.search.saved_runs import shrink_saved
-
     refuse_given(list(for_scenarios), "is only for scenarios")
     runner = Runner(until=inf if max_time is None else monotonic() + max_time, display=Terminal())
     with opened(saved) as (source, schedule):

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import click
+lazy import attrs
 
 from kactors.cli.common.frame import framed
 from kactors.cli.common.output import echo
@@ -16,10 +17,17 @@ from kactors.console.plain_text import counted
 from kactors.console.terminal_text import shell_command
 from kactors.evidence.supervision_log import quiet_supervisors
 from kactors.evidence.verdict import Coverage, judge
-
-if TYPE_CHECKING:
-    from kactors.search import Subject
-    from kactors.search.replay_file import SubjectSource
+lazy from kactors.search import Subject
+lazy from kactors.search.overruns import in_time
+lazy from kactors.search.python_source import PythonSource
+lazy from kactors.search.replay_file import SubjectSource
+lazy from kactors.search.subject import findings_of
+lazy from kactors.search.subject_hunt import (
+    SubjectHunt,
+    failures_text,
+    untested_faults,
+    verdict_text,
+)
 
 #: The default of ``--runs``.
 SUBJECT_RUNS: Final = 100
@@ -39,16 +47,6 @@ def hunt_subject(
     Args:
         command_of: returns the command for a schedule's number, in case it cannot be saved.
     """
-    import attrs
-
-    from kactors.search.overruns import in_time
-    from kactors.search.subject_hunt import (
-        SubjectHunt,
-        failures_text,
-        untested_faults,
-        verdict_text,
-    )
-
     runner = search.runner
     hunt = SubjectHunt(
         source=source,
@@ -102,9 +100,6 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
         shrink: bool,
         keep_going: bool,
     ) -> None:
-        from kactors.search.python_source import PythonSource
-        from kactors.search.subject import findings_of
-
         source = PythonSource(make, search.faults)
         if replay is not None:
             subject = source.subject()

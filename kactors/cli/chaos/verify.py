@@ -18,6 +18,11 @@ from kactors.console.safe_output import is_stdout, write_json
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, judge
 from kactors.search.limits import Limits, TimeUp
+lazy from kactors.scenario.campaigns.verify import Verification
+lazy from kactors.scenario.campaigns.verify import verify as verify_scenario
+lazy from kactors.scenario.loader import load
+lazy from kactors.scenario.run_files import save_unrepeatable
+lazy from kactors.search.overruns import cut_off_text, killed_if_stuck
 
 
 @click.command()
@@ -70,12 +75,6 @@ def verify(
       2  usage error, or an invalid file
       3  inconclusive: Ctrl-C or --max-time came first
     """
-    from kactors.scenario.campaigns.verify import Verification
-    from kactors.scenario.campaigns.verify import verify as verify_scenario
-    from kactors.scenario.loader import load
-    from kactors.scenario.run_files import save_unrepeatable
-    from kactors.search.overruns import cut_off_text, killed_if_stuck
-
     limits = Limits()
     limits.limit(max_time)
     verification, cut_off = Verification("", 0, None, complete=False), []

@@ -18,6 +18,9 @@ from kactors.cli.common.scenarios import (
     run_with_progress,
 )
 from kactors.console.safe_output import is_stdout, write_json
+lazy from kactors.scenario.replaying import Repetition
+lazy from kactors.scenario.runner.run import Options
+lazy from kactors.scenario.why.pods import fate_lines
 
 
 @click.command()
@@ -56,10 +59,6 @@ def why(
       2  usage error, an invalid file, or no such pod
       3  the run was interrupted
     """
-    from kactors.scenario.replaying import Repetition
-    from kactors.scenario.runner.run import Options
-    from kactors.scenario.why.pods import fate_lines
-
     with broken_files_end(context):
         repetition = Repetition.named(source, images)
         chosen = repetition.seed if seed is None else seed

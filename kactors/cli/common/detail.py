@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import attrs
 import click
 
-if TYPE_CHECKING:
-    from kactors.scenario.loader import LoadedScenario
-
+lazy from kactors.scenario.detail import with_detail
+lazy from kactors.scenario.loader import LoadedScenario
 
 #: ``detail``: None keeps the level of the topology. The choices are written out, because the help
 #: should not wait for the import of a cluster.
@@ -36,6 +35,4 @@ def detail_options[CommandT: Callable[..., Any]](command: CommandT) -> CommandT:
 
 def at_detail(loaded: LoadedScenario, detail: str | None, lean: bool | None) -> LoadedScenario:
     """Return a loaded scenario with the values of `detail_options`."""
-    from kactors.scenario.detail import with_detail
-
     return attrs.evolve(loaded, scenario=with_detail(loaded.scenario, detail, lean))

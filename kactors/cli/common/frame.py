@@ -29,6 +29,8 @@ from kactors.console.safe_output import HeldOutput, is_stdout, is_stream
 from kactors.console.terminal_text import printable
 from kactors.interpreter.source_files import is_foreign
 from kactors.search.error_locations import users_line, with_callers
+lazy from kactors.cli.common.searching import end_without_result
+lazy from kactors.programs import ProgramError
 
 # The file descriptors of standard output and standard error.
 _STDOUT: Final = 1
@@ -153,8 +155,6 @@ def _verdict_if_interrupted(context: click.Context) -> Iterator[None]:
         # they have one, and are left alone.
         if not files or any(getattr(file, "is_written", True) for file in files):
             raise
-        from kactors.cli.common.searching import end_without_result  # slow to import
-
         end_without_result(context, interrupt)
 
 
@@ -169,8 +169,6 @@ def _users_errors_reported() -> Iterator[None]:
         culprit = _raised_by_user(problem)
         if culprit is None:
             raise
-        from kactors.programs import ProgramError  # this import is too slow for the top
-
         if isinstance(problem, ProgramError):  # it explains itself, as for a missing executable
             raise
         text = f"your code has raised {with_callers(culprit)}"

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from io import StringIO
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -14,11 +14,10 @@ from kactors.cli.common.output import OutputPath
 from kactors.cli.common.shared_options import Parsed
 from kactors.console.search_options import parse_duration, parse_positive_duration
 from kactors.errors import KactorsError
-
-if TYPE_CHECKING:
-    from kactors.transport.tls import TlsConfig
-
-CommandT = TypeVar("CommandT", bound=Callable[..., Any])
+lazy from kactors.api.releases import minor_of
+lazy from kactors.transport.endpoint import split_endpoint
+lazy from kactors.transport.tls import TlsConfig, load_tls
+lazy from kactors.wire.documents import MalformedDocument, decoded
 
 #: The format of members on the command line.
 ENDPOINTS: Final = "NAME=ADDRESS:PORT,..."
@@ -29,8 +28,6 @@ def _parse_release(
 ) -> str | None:
     if text is None:
         return None
-    from kactors.api.releases import minor_of
-
     try:
         return f"1.{minor_of(text)}"
     except ValueError as problem:
@@ -60,7 +57,7 @@ replay_seed_option: Final = click.option(
 )
 
 
-def json_file_option(subject: str) -> Callable[[CommandT], CommandT]:
+def json_file_option[CommandT: Callable[..., Any]](subject: str) -> Callable[[CommandT], CommandT]:
     """Return the option ``--json FILE``, given to the command as ``json_file``.
 
     Args:
@@ -118,8 +115,6 @@ class _TextFile(click.File):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         """Return the decoded file as a stream with its name."""
-        from kactors.wire.documents import MalformedDocument, decoded  # --help need not wait
-
         file = super().convert(value, param, ctx)
         try:
             text = StringIO(decoded(file.read()), newline=None)
@@ -129,7 +124,9 @@ class _TextFile(click.File):
         return text
 
 
-def fault_plan_option(parameter: str, text: str) -> Callable[[CommandT], CommandT]:
+def fault_plan_option[CommandT: Callable[..., Any]](
+    parameter: str, text: str
+) -> Callable[[CommandT], CommandT]:
     """Return the option ``--fault-plan``, whose value is an open file."""
     return click.option("--fault-plan", parameter, type=_TextFile("rb"), metavar="FILE", help=text)
 
@@ -142,8 +139,6 @@ def parse_endpoints(
     Raises:
         BadParameter: the text is malformed.
     """
-    from kactors.transport.endpoint import split_endpoint
-
     endpoints: dict[str, str] = {}
     for part in () if value is None else value.split(","):
         name, equals, endpoint = part.strip().partition("=")
@@ -167,8 +162,6 @@ def tls_for(host: str, certs: Path | None, *, insecure: bool) -> TlsConfig | Non
         UsageError: neither was said, or both.
         ClickException: the certificates are of no use.
     """
-    from kactors.transport.tls import load_tls
-
     if (certs is None) is not insecure:
         raise click.UsageError(
             "give either --certs DIRECTORY (create certificates with `kactors certs`) or --insecure"

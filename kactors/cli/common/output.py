@@ -8,15 +8,15 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile
-from typing import IO, TYPE_CHECKING, Any
+from typing import IO, Any
 
 import click
+lazy from rich.console import Console
+lazy from rich.text import Text
 
 from kactors.console.safe_output import OutputFile, is_stdout, warn_unwritten
 from kactors.console.terminal_text import printable
-
-if TYPE_CHECKING:
-    from kactors.evidence.verdict import Judgement
+lazy from kactors.evidence.verdict import Judgement
 
 
 class OutputPath(click.ParamType[IO[str]]):
@@ -78,8 +78,6 @@ def echo_data(text: str, *, nl: bool = True) -> None:
 
 def echo_table(table: object) -> None:
     """Print a table of rich, whose cells are plain text: no markup, and no control characters."""
-    from rich.console import Console
-    from rich.text import Text
 
     class PlainConsole(Console):
         def render_str(self, text: str, **options: Any) -> Text:

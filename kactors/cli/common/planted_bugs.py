@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
+from typing import IO, Any, Final
 
 import click
+lazy from rich.table import Table
 
 from kactors.cli.common.output import echo, echo_table, prints_text
 from kactors.cli.common.searching import Search
 from kactors.console.safe_output import is_stdout, write_json, write_text
 from kactors.evidence.verdict import EXIT_STATUS
-
-if TYPE_CHECKING:
-    from rich.table import Table
-
-    from kactors.search.planted_bugs import BugHunt
-    from kactors.search.runner import Group
-
-CommandT = TypeVar("CommandT", bound=Callable[..., Any])
+lazy from kactors.search.journal import JournalError
+lazy from kactors.search.planted_bugs import BugHunt
+lazy from kactors.search.runner import Group
 
 only_option: Final = click.option(
     "--only",
@@ -28,7 +24,7 @@ only_option: Final = click.option(
 )
 
 
-def corpus_option(default: str) -> Callable[[CommandT], CommandT]:
+def corpus_option[CommandT: Callable[..., Any]](default: str) -> Callable[[CommandT], CommandT]:
     """Return the option ``--corpus``, given to the command as ``package``."""
     return click.option(
         "--corpus",
@@ -48,7 +44,6 @@ def hunt_bugs(
     options: str = "",
 ) -> int:
     """Hunt the bugs and write the results, after each hunt; return the exit status."""
-    from kactors.search.journal import JournalError
 
     def update_files() -> None:
         if not is_stdout(search.json_file):
@@ -81,8 +76,6 @@ def hunt_bugs(
 
 def _as_table(bugs: BugHunt[Any, Any]) -> Table:
     """Return a table for a terminal; bugs that were not found are red."""
-    from rich.table import Table
-
     table = Table()
     for column in bugs.columns:
         table.add_column(

@@ -10,18 +10,17 @@ from contextlib import contextmanager
 from shutil import get_terminal_size
 from threading import Event, Lock, Thread  # noqa: TID251 - the display, outside of all runs
 from time import perf_counter  # noqa: TID251 - real time, which no run sees
-from typing import TYPE_CHECKING, Final, Self
+from typing import Final, Self
 
 import attrs
+lazy from rich.console import Console
+lazy from rich.progress import BarColumn, MofNCompleteColumn, TaskID, TextColumn, TimeElapsedColumn
+lazy from rich.progress import Progress as Bar
 
 from kactors.cli.common.output import echo
 from kactors.console.terminal_text import printable
 from kactors.interpreter import classes
 from kactors.search.display import Advance, Display
-
-if TYPE_CHECKING:
-    from rich.progress import Progress as Bar
-    from rich.progress import TaskID
 
 #: Seconds before the first line in a log, and the longest time between two.
 _FIRST_S: Final = 5.0
@@ -117,10 +116,6 @@ def _redraw(bar: Bar, ended: Event) -> None:
 
 def counting_progress() -> Bar:
     """Return a progress bar with count, total and elapsed time, which disappears at the end."""
-    from rich.console import Console
-    from rich.progress import BarColumn, MofNCompleteColumn, TextColumn, TimeElapsedColumn
-    from rich.progress import Progress as Bar
-
     return Bar(
         TextColumn("{task.description}", markup=False),
         BarColumn(),

@@ -15,6 +15,9 @@ from kactors.console.safe_output import OutputFile
 from kactors.console.search_options import AcceptFile
 from kactors.search.job_files import YAML_SUFFIXES, split_selector
 from kactors.search.user_code import Reference
+lazy from kactors.api.manifest_folders import is_manifest
+lazy from kactors.scenario.yaml_format.files import is_scenario_file
+lazy from kactors.wire.documents import MalformedDocument, read_documents
 
 #: The options whose results are scenarios, which may lie among the inputs from an earlier call.
 _WRITE_SCENARIOS: Final = ("--out", "--write-events")
@@ -101,9 +104,6 @@ def _paths_in(value: Any) -> Iterator[Path]:
 def _is_manifest(path: Path) -> bool:
     if path.suffix not in YAML_SUFFIXES:
         return False
-    # These are slow to import, and most results are new files.
-    from kactors.wire.documents import MalformedDocument, read_documents
-
     if path.suffix == ".json":  # an earlier result may quote manifests, but is not one itself
         with suppress(OSError, MalformedDocument):
             data = path.read_bytes()
@@ -111,7 +111,4 @@ def _is_manifest(path: Path) -> bool:
             versions = [value.get("apiVersion") for value in values if isinstance(value, dict)]
             return any(version and "kactors.dev" not in str(version) for version in versions)
         return False
-    from kactors.api.manifest_folders import is_manifest
-    from kactors.scenario.yaml_format.files import is_scenario_file
-
     return is_manifest(path) and not is_scenario_file(path)  # such as that of --write-events

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, redirect_stdout
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any
+from typing import IO, Any
 
 import attrs
 import click
@@ -16,16 +16,20 @@ from kactors.cli.common.progress import StatusLine
 from kactors.console.safe_output import replace_file, warns_unwritten, write_text
 from kactors.console.terminal_text import printable
 from kactors.evidence.verdict import EXIT_STATUS
-from kactors.interpreter.garbage import loading_modules
 from kactors.system.signals import interrupts
-
-if TYPE_CHECKING:
-    from kactors.evidence.trace import Recorder
-    from kactors.scenario.loader import LoadedScenario
-    from kactors.scenario.runner.outcome import Outcome
-    from kactors.scenario.runner.run import Options
-    from kactors.scenario.runner.run_environment import RunEnvironment
-    from kactors.search.failure_files import FailureFiles
+lazy from kactors.evidence.trace import Recorder
+lazy from kactors.images import ImageError, load_images
+lazy from kactors.scenario.campaigns.planted_marks import planted_for
+lazy from kactors.scenario.errors import BrokenFile, ScenarioError
+lazy from kactors.scenario.loader import LoadedScenario, located
+lazy from kactors.scenario.report import draw
+lazy from kactors.scenario.report.terminal import outcome_lines
+lazy from kactors.scenario.run_files import save_first
+lazy from kactors.scenario.runner.outcome import Outcome
+lazy from kactors.scenario.runner.run import Options, run
+lazy from kactors.scenario.runner.run_environment import RunEnvironment
+lazy from kactors.scenario.shipped import find_scenario
+lazy from kactors.search.failure_files import FailureFiles
 
 #: Exit statuses: something did not hold, the command was interrupted before it knew, ...
 VIOLATED, INCONCLUSIVE = EXIT_STATUS["violated"], EXIT_STATUS["inconclusive"]
@@ -41,10 +45,6 @@ class ScenarioFile(click.Path):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Path:
         """Return the file; end the command if it does not exist."""
-        with loading_modules():  # the first import of all parts of a cluster
-            from kactors.scenario.errors import BrokenFile
-            from kactors.scenario.shipped import find_scenario
-
         del param, ctx
         try:
             return find_scenario(Path(value))
@@ -87,8 +87,6 @@ def _unpack_images(
 ) -> tuple[str, ...]:
     """Check and unpack the images once, with progress, before any worker needs them."""
     if paths:
-        from kactors.images import ImageError, load_images
-
         try:
             with redirect_stdout(sys.stderr):  # stubs may print, and --json is not parsed yet
                 load_images(paths, lambda line: echo(line, err=True))
@@ -112,8 +110,6 @@ images_option = click.option(
 @contextmanager
 def broken_files_end(context: click.Context) -> Iterator[None]:
     """Convert errors in scenario files to exit status 2 with a message that names the line."""
-    from kactors.scenario.errors import BrokenFile, ScenarioError
-
     try:
         yield
     except BrokenFile as problem:
@@ -127,11 +123,6 @@ def run_with_progress(
     loaded: LoadedScenario, seed: int, options: Options, files: FailureFiles | None = None
 ) -> tuple[Outcome, Recorder | None]:
     """Run a scenario with a progress display; ``files`` gets the first violation immediately."""
-    from kactors.scenario.campaigns.planted_marks import planted_for
-    from kactors.scenario.loader import located
-    from kactors.scenario.run_files import save_first
-    from kactors.scenario.runner.run import run
-
     with (
         located(loaded.path, loaded.source),
         planted_for(loaded.source),
@@ -153,16 +144,12 @@ def run_with_progress(
 
 def show(outcome: Outcome) -> None:
     """Print the outcome of a run."""
-    from kactors.scenario.report.terminal import outcome_lines
-
     echo("\n".join(outcome_lines(outcome)))
 
 
 def write_report(outcome: Outcome, file: IO[str] | None) -> None:
     """Write the HTML report of a run, if it was requested."""
     if file is not None:
-        from kactors.scenario.report import draw
-
         write_text(draw(outcome), file)
 
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import wraps
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, Final, NoReturn, TypeVar
+from typing import IO, Any, Final, NoReturn
 
 import attrs
 import click
@@ -50,12 +50,13 @@ from kactors.search.overruns import cut_off_text, killed_if_stuck
 from kactors.search.runner import Runner
 from kactors.system import platforms
 from kactors.system.signals import interrupts
-
-if TYPE_CHECKING:
-    from kactors.evidence.verdict import Judgement
-    from kactors.search.campaign import Campaign
-
-CommandT = TypeVar("CommandT", bound=Callable[..., Any])
+lazy from kactors.evidence.verdict import Judgement
+lazy from kactors.faults.names import UnknownFault
+lazy from kactors.scenario.report import draw_campaign
+lazy from kactors.search.campaign import Campaign
+lazy from kactors.search.journal import JournalError
+lazy from kactors.search.junit import as_junit
+lazy from kactors.search.subject_hunt import failures_text
 
 #: The key in `click.Context.meta` under which ``--engine`` leaves its Dask cluster for ``--jobs``.
 _ENGINE: Final = "kactors.engine"
@@ -135,13 +136,9 @@ class Search:
         write_json(body, self.json_file)
         # The writers of the other formats are slow to import, and most commands need neither.
         if self.junit is not None:
-            from kactors.search.junit import as_junit
-
             command = click.get_current_context().command_path
             write_text(as_junit(campaign, command, judgement), self.junit)
         if self.report is not None:
-            from kactors.scenario.report import draw_campaign
-
             write_text(draw_campaign(campaign, self.runner.wall_s, judgement), self.report)
         if text and prints_text():  # unless an option such as ``--json -`` has standard output
             echo(text)
@@ -177,9 +174,6 @@ class Search:
             problem: the exception that has ended the work.
             activity: the work that the time limit has cut off, for the warning.
         """
-        from kactors.search.campaign import Campaign
-        from kactors.search.subject_hunt import failures_text
-
         runner = self.runner
         campaign = runner.campaign or Campaign()
         campaign.complete = False
@@ -235,7 +229,7 @@ def _workers(context: click.Context, _parameter: click.Parameter, jobs: int) -> 
     return workers
 
 
-def search_options(
+def search_options[CommandT: Callable[..., Any]](
     runs: int | None,
     *,
     runs_text: str = "",
@@ -317,10 +311,6 @@ def search_errors() -> Iterator[None]:
     except EOFError as problem:  # which click would take for Ctrl-D, and print only "Aborted!"
         raise RuntimeError(f"the code under test has raised {problem!r}") from problem
     except KactorsError as problem:
-        # Imported only now, because some take long, and the help should not wait for them.
-        from kactors.faults.names import UnknownFault
-        from kactors.search.journal import JournalError
-
         if isinstance(problem, UnknownFault):
             raise click.UsageError(f"--fault: {printable(str(problem))}") from None
         if isinstance(problem, JournalError):
@@ -331,7 +321,9 @@ def search_errors() -> Iterator[None]:
         raise
 
 
-def shrink_option(default: bool | None = True, text: str = "") -> Callable[[CommandT], CommandT]:
+def shrink_option[CommandT: Callable[..., Any]](
+    default: bool | None = True, text: str = ""
+) -> Callable[[CommandT], CommandT]:
     """Return the option ``--shrink``.
 
     Args:

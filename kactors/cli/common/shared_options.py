@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from functools import partial, wraps
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 from click.core import ParameterSource
@@ -23,8 +23,6 @@ from kactors.console.search_options import (
     SearchOption,
 )
 from kactors.evidence.acceptance import Acceptance
-
-CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
 
 class Parsed(click.ParamType[Any]):
@@ -70,7 +68,7 @@ def warn_given(names: Collection[str], circumstance: str) -> None:
     warn(f"{option} has no effect {circumstance}" for option in given_options(names))
 
 
-def shared_option(
+def shared_option[CommandT: Callable[..., Any]](
     definition: SearchOption,
     *declarations: str,
     default: Any = None,

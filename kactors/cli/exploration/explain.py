@@ -6,6 +6,8 @@ from typing import IO
 import click
 
 from kactors.cli.common.options import json_option, namespace_option, seed_option
+lazy from kactors.cli.exploration.whatif import open_dump, problems_end, show_answer, show_notes
+lazy from kactors.whatif.config_file import read_config
 
 
 @click.command()
@@ -44,9 +46,6 @@ def explain(
       kactors explain prod.json web-7 -n shop
       kactors explain prod.json shop/web-7 --config scheduler.yaml
     """
-    from kactors.cli.exploration.whatif import open_dump, problems_end, show_answer, show_notes
-    from kactors.whatif.config_file import read_config
-
     with problems_end():
         answer = open_dump(files, read_config(config, show_notes), seed).explain(pod, namespace)
     show_answer(answer, json_file)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
 
@@ -21,9 +21,20 @@ from kactors.cli.common.shared_options import (
 from kactors.cli.exploration.play_commands import COMMANDS, play_data_option
 from kactors.console.search_options import REPORT
 from kactors.play.status_text import speed_of
-
-if TYPE_CHECKING:
-    from kactors.play.opening import Opening
+lazy from kactors.errors import KactorsError
+lazy from kactors.play.incidents import rehearsal
+lazy from kactors.play.opening import (
+    Opening,
+    at_detail,
+    opened,
+    plain_cluster,
+    with_images,
+    with_release,
+    with_storm,
+)
+lazy from kactors.play.pace import IDLE
+lazy from kactors.play.session import Session
+lazy from kactors.play.world_process import WorldSettings
 
 #: The default command of `kactors play`.
 _START: Final = "start"
@@ -135,20 +146,6 @@ def start(
     lean: bool | None,
 ) -> None:
     """Start a cluster and run it until Ctrl-C."""
-    from kactors.errors import KactorsError
-    from kactors.play.incidents import rehearsal
-    from kactors.play.opening import (
-        at_detail,
-        opened,
-        plain_cluster,
-        with_images,
-        with_release,
-        with_storm,
-    )
-    from kactors.play.pace import IDLE
-    from kactors.play.session import Session
-    from kactors.play.world_process import WorldSettings
-
     if source is not None and incident is not None:
         raise click.UsageError("--incident has its own cluster: leave out the scenario")
     if source is not None or incident is not None:

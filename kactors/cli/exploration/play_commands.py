@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 from typing import Any, Final
+lazy from functools import partial
 
 import click
 
@@ -12,6 +13,12 @@ from kactors.cli.common.output import echo
 from kactors.console.safe_output import PRIVATE, note_private, replace_file
 from kactors.console.terminal_text import shell_command
 from kactors.play.status_text import change_line, clock_of, incident_lines, line_of, speed_of
+lazy from kactors.cluster.live.data_directory import DataDirectory
+lazy from kactors.errors import KactorsError
+lazy from kactors.play.directory import PlayDirectory, command
+lazy from kactors.play.live_page import serve_page
+lazy from kactors.runtime.live import run
+lazy from kactors.transport.client_names import client_name
 
 #: ``data``: a folder.
 play_data_option: Final = click.option(
@@ -32,9 +39,6 @@ def ask(data: Path, name: str, /, **arguments: Any) -> Any:
     Raises:
         ClickException: the cluster does not exist, or refuses the request.
     """
-    from kactors.errors import KactorsError
-    from kactors.play.directory import PlayDirectory, command
-
     try:
         return command(PlayDirectory(data), name, **arguments)
     except KactorsError as problem:
@@ -222,14 +226,6 @@ def page(data: Path) -> None:
     `kactors play` already serves this page for its simulated cluster, and prints the address. For a
     live cluster the page is the same, except that it cannot control time.
     """
-    from functools import partial
-
-    from kactors.cluster.live.data_directory import DataDirectory
-    from kactors.errors import KactorsError
-    from kactors.play.live_page import serve_page
-    from kactors.runtime.live import run
-    from kactors.transport.client_names import client_name
-
     directory = DataDirectory(data)
     try:
         directory.settings()

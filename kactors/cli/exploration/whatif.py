@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, Final
+from typing import IO, Any, Final
 
 import attrs
 import click
@@ -15,11 +15,12 @@ from kactors.cli.common.output import echo, error_text
 from kactors.cli.common.progress import progress
 from kactors.console.safe_output import is_stdout, write_json
 from kactors.errors import KactorsError
-
-if TYPE_CHECKING:
-    from kactors.scheduler.config import SchedulerConfig
-    from kactors.whatif.cluster import DumpedCluster
-    from kactors.whatif.text import Answer
+lazy from kactors.api.dumps.dump import read_dump
+lazy from kactors.scheduler.config import SchedulerConfig
+lazy from kactors.whatif.cluster import DumpedCluster
+lazy from kactors.whatif.config_file import read_config
+lazy from kactors.whatif.table import Table
+lazy from kactors.whatif.text import Answer, lines_of
 
 
 @contextmanager
@@ -35,9 +36,6 @@ def open_dump(
     files: Sequence[str] | str, config: SchedulerConfig | None = None, seed: int = 0
 ) -> DumpedCluster:
     """Read the files of a dump, and print a summary."""
-    from kactors.api.dumps.dump import read_dump
-    from kactors.whatif.cluster import DumpedCluster
-
     files = (files,) if isinstance(files, str) else files
     with progress(f"reading objects of {', '.join(files)}") as shown:
         dump = read_dump(*files, on_progress=lambda count: shown.advance(count - shown.done))
@@ -57,9 +55,6 @@ def show_notes(notes: Iterator[str] | Sequence[str]) -> None:
 
 def show_answer(answer: Answer, json_file: IO[str] | None) -> None:
     """Write an answer as JSON, and print it unless that goes to standard output."""
-    from kactors.whatif.table import Table
-    from kactors.whatif.text import lines_of
-
     show_notes(answer.notes)
     write_json(list(answer) if isinstance(answer, Table) else attrs.asdict(answer), json_file)
     if is_stdout(json_file):
@@ -208,8 +203,6 @@ def whatif(
       kactors whatif prod.json --fit shop/web-7
       kactors whatif prod.json --load --metrics metrics.txt
     """
-    from kactors.whatif.config_file import read_config
-
     questions = [bool(add), *(bool(asked[question]) for question in _QUESTIONS)]
     comparing = config is not None and not any(questions)
     if sum(questions) + comparing != 1:

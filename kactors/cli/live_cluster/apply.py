@@ -9,6 +9,7 @@ import click
 
 from kactors.cli.common.options import data_option, namespace_option, timeout_option
 from kactors.cli.live_cluster.kubectl_session import run, terminal
+lazy from kactors.cluster.live.kubectl.changes import apply_files
 
 
 @click.command()
@@ -52,8 +53,6 @@ def apply(
       1  an object was refused, or its kind is unknown
       2  usage error
     """
-    from kactors.cluster.live.kubectl.changes import apply_files
-
     run(
         data,
         timeout,

@@ -7,6 +7,8 @@ import click
 
 from kactors.cli.common.output import echo, error_text
 from kactors.cli.common.shared_options import warn_given
+lazy from kactors.transport.ca import CA_CERTIFICATE, Authority
+lazy from kactors.transport.errors import TlsError
 
 
 @click.command()
@@ -27,9 +29,6 @@ def certs(directory: Path, hosts: tuple[str, ...], name: str) -> None:
     Examples:
       kactors certs pki m1 m2 m3 client-0
     """
-    from kactors.transport.ca import CA_CERTIFICATE, Authority
-    from kactors.transport.errors import TlsError
-
     now = datetime.now(UTC)  # noqa: TID251 - as above
     try:
         is_new = not (directory / CA_CERTIFICATE).exists()

@@ -9,6 +9,7 @@ import click
 
 from kactors.cli.common.options import data_option, namespace_option, timeout_option
 from kactors.cli.live_cluster.kubectl_session import run, terminal
+lazy from kactors.cluster.live.kubectl.changes import delete_objects
 
 
 @click.command()
@@ -53,8 +54,6 @@ def delete(
       1  an object does not exist, or the API server refused
       2  usage error
     """
-    from kactors.cluster.live.kubectl.changes import delete_objects
-
     run(
         data,
         timeout,

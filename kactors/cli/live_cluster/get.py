@@ -10,6 +10,7 @@ import click
 from kactors.cli.common.options import data_option, namespace_option, timeout_option
 from kactors.cli.live_cluster.kubectl_session import run, terminal
 from kactors.cluster.live.kubectl.output_format import OutputFormat
+lazy from kactors.cluster.live.kubectl.get import Query, get_objects
 
 
 @click.command()
@@ -66,8 +67,6 @@ def get(
       1  an object does not exist, or the API server refused
       2  usage error
     """
-    from kactors.cluster.live.kubectl.get import Query, get_objects
-
     query = Query(
         namespace=None if all_namespaces else namespace or "default",
         labels=labels,

@@ -7,10 +7,20 @@ from contextlib import closing
 from pathlib import Path
 
 import click
+lazy import trio  # noqa: TID251 - live only
 
 from kactors.cli.common.options import data_option
 from kactors.cli.common.output import error_text
 from kactors.errors import KactorsError
+lazy from kactors.cli.live_cluster.up import run
+lazy from kactors.cli.live_cluster.up_display import Lines
+lazy from kactors.cluster.live.data_directory import DataDirectory
+lazy from kactors.cluster.live.errors import NoCluster
+lazy from kactors.cluster.live.joining import join as join_cluster
+lazy from kactors.cluster.live.machines.tools import check_tools
+lazy from kactors.cluster.live.supervisor import Supervisor
+lazy from kactors.storage.live_disk import LiveDisk
+lazy from kactors.transport.endpoint import split_endpoint
 
 
 @click.command()
@@ -37,18 +47,6 @@ def join(server: str, token: str, nodes: int, address: str, data: Path, *, as_js
       1  they could not join, or were killed
       2  usage error
     """
-    import trio  # noqa: TID251 - live only
-
-    from kactors.cli.live_cluster.up import run
-    from kactors.cli.live_cluster.up_display import Lines
-    from kactors.cluster.live.data_directory import DataDirectory
-    from kactors.cluster.live.errors import NoCluster
-    from kactors.cluster.live.joining import join as join_cluster
-    from kactors.cluster.live.machines.tools import check_tools
-    from kactors.cluster.live.supervisor import Supervisor
-    from kactors.storage.live_disk import LiveDisk
-    from kactors.transport.endpoint import split_endpoint
-
     directory = DataDirectory(data)
     display = Lines(as_json)
     try:

@@ -9,6 +9,8 @@ from kactors.cli.common.options import data_option
 from kactors.cli.common.output import error_text
 from kactors.console.safe_output import PRIVATE, replace_file
 from kactors.errors import KactorsError
+lazy from kactors.apiserver.authentication.user import AUTHENTICATED, User
+lazy from kactors.cluster.live.data_directory import DataDirectory
 
 
 @click.command()
@@ -39,9 +41,6 @@ def kubeconfig(
       kactors kubeconfig alice -o alice.kubeconfig
       kactors kubeconfig admin --group system:masters > admin.kubeconfig
     """
-    from kactors.apiserver.authentication.user import AUTHENTICATED, User
-    from kactors.cluster.live.data_directory import DataDirectory
-
     try:
         text = DataDirectory(data).kubeconfig_for(
             User(user, (*groups, AUTHENTICATED)), namespace=namespace

@@ -5,16 +5,20 @@ from __future__ import annotations
 import functools
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
+lazy import trio  # noqa: TID251 - live only
 
 from kactors.cli.common.output import echo, echo_data, error_text
 from kactors.errors import KactorsError
-
-if TYPE_CHECKING:
-    from kactors.client.rest import Client
-    from kactors.cluster.live.kubectl.terminal import Terminal
+lazy from kactors.api.errors import ApiError
+lazy from kactors.client.errors import ClientError
+lazy from kactors.client.rest import Client
+lazy from kactors.cluster.live.access import connect_to_cluster
+lazy from kactors.cluster.live.data_directory import DataDirectory
+lazy from kactors.cluster.live.kubectl.manifests import BadName
+lazy from kactors.cluster.live.kubectl.terminal import Terminal, refusal
+lazy from kactors.transport.client_names import client_name
 
 RequestSender = Callable[["Client"], Awaitable[bool]]
 
@@ -26,16 +30,6 @@ def run(data: Path, timeout: float, send_requests: RequestSender) -> None:
         UsageError: the arguments are invalid.
         ClickException: the cluster does not exist, or refuses the request.
     """
-    import trio  # noqa: TID251 - live only
-
-    from kactors.api.errors import ApiError
-    from kactors.client.errors import ClientError
-    from kactors.cluster.live.access import connect_to_cluster
-    from kactors.cluster.live.data_directory import DataDirectory
-    from kactors.cluster.live.kubectl.manifests import BadName
-    from kactors.cluster.live.kubectl.terminal import refusal
-    from kactors.transport.client_names import client_name
-
     directory = DataDirectory(data)
 
     async def play(host: str) -> bool:
@@ -64,8 +58,6 @@ def run(data: Path, timeout: float, send_requests: RequestSender) -> None:
 
 def terminal() -> Terminal:
     """Return the streams of this command."""
-    from kactors.cluster.live.kubectl.terminal import Terminal
-
     return Terminal(functools.partial(echo_data, nl=False), functools.partial(echo, err=True))
 
 

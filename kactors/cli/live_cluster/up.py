@@ -7,9 +7,11 @@ import signal
 import sys
 from contextlib import closing
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
+lazy import trio  # noqa: TID251 - live only
+lazy from rich.console import Console
 
 from kactors.cli.common.options import data_option, kubernetes_option
 from kactors.cli.common.output import error_text
@@ -17,9 +19,21 @@ from kactors.cluster.topology import ETCD_MEMBERS_MAX, OPTIONAL
 from kactors.console.durations import parse_seconds
 from kactors.errors import KactorsError
 from kactors.system import platforms
-
-if TYPE_CHECKING:
-    from kactors.cluster.live.supervisor import Supervisor
+lazy from kactors.actors.errors import leaves
+lazy from kactors.cli.live_cluster.up_display import Lines, Table
+lazy from kactors.cluster.errors import InvalidTopology
+lazy from kactors.cluster.live.containers.images import ImageTable
+lazy from kactors.cluster.live.cri.user_archives import add_archives
+lazy from kactors.cluster.live.data_directory import DataDirectory
+lazy from kactors.cluster.live.errors import (
+    ContradictingSettings,
+    ImagesMalformed,
+    LiveClusterError,
+)
+lazy from kactors.cluster.live.machines.tools import check_tools
+lazy from kactors.cluster.live.supervisor import Supervisor, Wanted, supervisor
+lazy from kactors.interpreter.garbage import collect_rarely
+lazy from kactors.system.signals import Requests
 
 
 def parse_knobs(
@@ -49,9 +63,6 @@ def images_of(runtime: str | None, images: Path | None) -> str | None:
     Raises:
         UsageError: the file is malformed, or one option lacks the other.
     """
-    from kactors.cluster.live.containers.images import ImageTable
-    from kactors.cluster.live.errors import ImagesMalformed
-
     if runtime in {"simulated", "containerd"} and images is None:
         return ""
     if runtime == "process" and (reason := platforms.needs_linux("--runtime process")):
@@ -179,15 +190,6 @@ def up(
       1  it could not start, or was killed
       2  usage error
     """
-    import trio  # noqa: TID251 - live only
-    from rich.console import Console
-
-    from kactors.cli.live_cluster.up_display import Lines, Table
-    from kactors.cluster.errors import InvalidTopology
-    from kactors.cluster.live.data_directory import DataDirectory
-    from kactors.cluster.live.errors import ContradictingSettings
-    from kactors.cluster.live.supervisor import Wanted, supervisor
-
     if cri_socket is not None:
         if runtime not in {None, "containerd"}:
             raise click.UsageError("--cri-socket needs --runtime containerd")
@@ -225,8 +227,6 @@ def up(
 
 def _add_archives(directory: Path, archives: tuple[str, ...]) -> None:
     """Copy image archives into the data directory. Raises: `UsageError`."""
-    from kactors.cluster.live.cri.user_archives import add_archives
-
     try:
         add_archives(directory, archives)
     except (KactorsError, OSError) as problem:
@@ -239,9 +239,6 @@ def _runtime_of(runtime: str | None, *, own: bool) -> str | None:
     Raises:
         ClickException: this machine cannot run them.
     """
-    from kactors.cluster.live.errors import LiveClusterError
-    from kactors.cluster.live.machines.tools import check_tools
-
     if runtime != "containerd":
         return None if runtime is None else ""
     try:
@@ -263,12 +260,6 @@ async def run(cluster: Supervisor) -> bool:
 
     A second request to stop kills the processes.
     """
-    import trio  # noqa: TID251 - live only
-
-    from kactors.actors.errors import leaves
-    from kactors.interpreter.garbage import collect_rarely
-    from kactors.system.signals import Requests
-
     collect_rarely()  # but more often than other commands, as this one may run for weeks
     requests = Requests()
     in_order = False

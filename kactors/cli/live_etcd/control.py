@@ -6,17 +6,22 @@ import json
 from functools import partial
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 import click
+lazy import trio  # noqa: TID251 - live only
 
 from kactors.cli.common.options import ENDPOINTS, tls_for
 from kactors.cli.common.output import echo, echo_data
 from kactors.errors import KactorsError
-
-if TYPE_CHECKING:
-    from kactors.transport.tls import TlsConfig
+lazy from kactors.actors.errors import RequestError
+lazy from kactors.etcd.client_errors import ClusterUnavailable, OutcomeUnknown
+lazy from kactors.etcd.ctl.output import BadArgument, EndpointsSilent, Session, plain
+lazy from kactors.etcd.process import connect
+lazy from kactors.transport.client_names import client_name
+lazy from kactors.transport.envelope import Address
+lazy from kactors.transport.tls import TlsConfig
 
 #: Exit statuses beyond click's own (1 for a refusal, 2 for wrong usage).
 EXIT_UNKNOWN: Final = 3
@@ -43,15 +48,6 @@ class Control:
             ClickException: the cluster refused.
             Exit: the outcome is unknown, or there was no answer; standard error says which.
         """
-        import trio  # noqa: TID251 - live only
-
-        from kactors.actors.errors import RequestError
-        from kactors.etcd.client_errors import ClusterUnavailable, OutcomeUnknown
-        from kactors.etcd.ctl.output import BadArgument, EndpointsSilent, Session
-        from kactors.etcd.process import connect
-        from kactors.transport.client_names import client_name
-        from kactors.transport.envelope import Address
-
         if not self.endpoints:
             raise click.UsageError(f"give --endpoints {ENDPOINTS}, or set KACTORS_ETCD_ENDPOINTS")
 
@@ -83,8 +79,6 @@ class Control:
 
     def show(self, answer: object, text: str) -> None:
         """Print a response: as one line of JSON, or as text unless that is empty."""
-        from kactors.etcd.ctl.output import plain
-
         if self.as_json:
             echo(json.dumps(plain(answer)))
         elif text:

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 import click
+lazy import trio  # noqa: TID251 - live only
 
 from kactors.cli.common.options import DURATION, ENDPOINTS, parse_endpoints, tls_for
 from kactors.cli.common.output import echo, error_text
@@ -17,6 +18,9 @@ from kactors.etcd.member_url import (
     DEFAULT_TICK_SECONDS,
     urls_of,
 )
+lazy from kactors.etcd.grpc.flags import advertised, front_of
+lazy from kactors.etcd.process import run_member
+lazy from kactors.etcd.server.config import MemberConfig
 
 #: Small enough to be filled with zeros in a moment.
 SEGMENT_BYTES: Final = 16 * 1000 * 1000
@@ -164,12 +168,6 @@ def etcd(
       1  the member failed
       2  usage error
     """
-    import trio  # noqa: TID251 - live only
-
-    from kactors.etcd.grpc.flags import advertised, front_of
-    from kactors.etcd.process import run_member
-    from kactors.etcd.server.config import MemberConfig
-
     tls = tls_for(name, certs, insecure=insecure)
     try:
         front = front_of(

@@ -12,6 +12,8 @@ from kactors.cli.common.options import ENDPOINTS, parse_endpoints
 from kactors.cli.common.output import error_text
 from kactors.cli.live_etcd.control import Control
 from kactors.errors import KactorsError
+lazy from kactors.etcd.ctl.cluster import restore_snapshot
+lazy from kactors.runtime import live
 
 
 @click.group()
@@ -163,9 +165,6 @@ def snapshot_restore(
 
     Restore every member from the same FILE, then start them. No endpoint is contacted.
     """
-    from kactors.etcd.ctl.cluster import restore_snapshot
-    from kactors.runtime import live
-
     try:
         revision = live.run(partial(restore_snapshot, file, name, data_dir, initial_cluster, token))
     except (KactorsError, OSError) as problem:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 import click
 
@@ -23,10 +23,14 @@ from kactors.evidence.verdict import Coverage, judge
 from kactors.search.limits import Limits, TimeUp
 from kactors.search.overruns import cut_off_text
 from kactors.system.signals import interrupts
-
-if TYPE_CHECKING:
-    from kactors.scenario.comparison import Comparison
-    from kactors.scenario.runner.run_environment import RunEnvironment
+lazy from kactors.cluster.errors import ClusterError
+lazy from kactors.programs.errors import ProgramError
+lazy from kactors.scenario.comparison import Comparison
+lazy from kactors.scenario.comparison import compare as compare_runs
+lazy from kactors.scenario.loader import load, located
+lazy from kactors.scenario.report.comparison_text import comparison_lines
+lazy from kactors.scenario.runner.run_environment import RunEnvironment
+lazy from kactors.scenario.storms.selection import with_only_faults
 
 
 @click.command()
@@ -90,13 +94,6 @@ def compare(
       2  usage error, an invalid file, or a program that cannot replace the component
       3  inconclusive: Ctrl-C or --max-time ended the command
     """
-    from kactors.cluster.errors import ClusterError
-    from kactors.programs.errors import ProgramError
-    from kactors.scenario.comparison import compare as compare_runs
-    from kactors.scenario.loader import load, located
-    from kactors.scenario.report.comparison_text import comparison_lines
-    from kactors.scenario.storms.selection import with_only_faults
-
     if not controllers and not scheduler:
         raise click.UsageError("give --controllers COMMAND, --scheduler COMMAND, or both", context)
     limits = Limits()

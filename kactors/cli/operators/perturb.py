@@ -17,6 +17,13 @@ from kactors.console.safe_output import write_baseline, write_text
 from kactors.search.dask_workers import Workers
 from kactors.search.limits import family_cpu_s
 from kactors.system.signals import interrupts
+lazy from kactors.faults.names import choose_faults
+lazy from kactors.operators import PATTERNS
+lazy from kactors.operators.command import Target, UnknownWorkload, run_campaign
+lazy from kactors.operators.results.acceptance import marked, sightings_in
+lazy from kactors.operators.results.report import as_html, as_json, as_junit, as_text
+lazy from kactors.programs import ProgramError
+lazy from kactors.programs.python_command import begins_in_interpreter, parse
 
 _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload", "values")
 
@@ -121,12 +128,6 @@ def perturb(
     search.runner.limit(cpu_s=max_cpu_time)
     _check_usage(context, search.jobs, subject)
     _check_programs(context, subject)
-    from kactors.faults.names import choose_faults
-    from kactors.operators import PATTERNS
-    from kactors.operators.command import Target, UnknownWorkload, run_campaign
-    from kactors.operators.results.acceptance import marked, sightings_in
-    from kactors.operators.results.report import as_html, as_json, as_junit, as_text
-
     with broken_files_end(context):
         known = sightings_in(baseline) if baseline else ()
         try:
@@ -186,9 +187,6 @@ def _check_usage(context: click.Context, jobs: Workers, subject: dict[str, Any])
 
 def _check_programs(context: click.Context, subject: dict[str, Any]) -> None:
     """Refuse a command line that names no program, before a cluster starts."""
-    from kactors.programs import ProgramError
-    from kactors.programs.python_command import begins_in_interpreter, parse
-
     for line in filter(None, (subject["program"], subject["upgrade_from"])):
         try:
             if begins_in_interpreter(line):

@@ -18,6 +18,12 @@ from kactors.cli.common.shared_options import (
 )
 from kactors.console.safe_output import write_json, write_text
 from kactors.evidence.acceptance import Acceptance
+lazy from kactors.checking.errors import MalformedHistory
+lazy from kactors.search.error_locations import users_line, with_callers
+lazy from kactors.search.overruns import killed_if_stuck
+lazy from kactors.search.runner import Runner
+lazy from kactors.search.user_code import CannotLoad
+lazy from kactors.testing.history_files import HistoryCheck
 
 
 @click.command()
@@ -81,13 +87,6 @@ def check(
       2  usage error, or a malformed history
       3  unknown: a limit was reached, the check was interrupted, or no read was answered
     """
-    from kactors.checking.errors import MalformedHistory
-    from kactors.search.error_locations import users_line, with_callers
-    from kactors.search.overruns import killed_if_stuck
-    from kactors.search.runner import Runner
-    from kactors.search.user_code import CannotLoad
-    from kactors.testing.history_files import HistoryCheck
-
     name, given = report.name if report else None, [*filter(is_given, settings)]
     runner = Runner(acceptance=acceptance)
     runner.limit(max_time)

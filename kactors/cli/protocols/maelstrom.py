@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, Final
+from typing import IO, Any, Final
 
 import click
 
@@ -14,12 +14,24 @@ from kactors.cli.common.searching import Search, all_failures_option, search_opt
 from kactors.cli.common.shared_options import is_given, warn_given
 from kactors.console.plain_text import counted
 from kactors.evidence.notice import Notice
-
-if TYPE_CHECKING:
-    from kactors.faults import FaultPlan
-    from kactors.search.run_summary import Run
-    from kactors.testing.maelstrom.run import MaelstromOutcome
-    from kactors.testing.maelstrom.settings import Settings
+lazy from kactors.errors import KactorsError
+lazy from kactors.faults import FaultPlan
+lazy from kactors.faults.names import UnknownFault, choose_faults
+lazy from kactors.scenario.chaos_manifests.reader import left_out_warnings, read_fault_file
+lazy from kactors.search.run_summary import Run
+lazy from kactors.search.subject_hunt import (
+    SubjectHunt,
+    failures_text,
+    untested_faults,
+    verdict_text,
+)
+lazy from kactors.testing.maelstrom import report
+lazy from kactors.testing.maelstrom.messages import CannotStart
+lazy from kactors.testing.maelstrom.nemesis import FAULTS, NEMESES
+lazy from kactors.testing.maelstrom.process import why_no_tracer
+lazy from kactors.testing.maelstrom.run import MaelstromOutcome, save
+lazy from kactors.testing.maelstrom.settings import Settings
+lazy from kactors.testing.maelstrom.source import MaelstromSource, NoProgram, find_program
 
 #: Names that are written out, so that the help needs no simulation.
 WORKLOADS: Final = (
@@ -247,18 +259,6 @@ def maelstrom(
       2  usage error
       3  inconclusive: nothing was tested, runs are missing, or the command was interrupted
     """
-    from kactors.search.subject_hunt import (
-        SubjectHunt,
-        failures_text,
-        untested_faults,
-        verdict_text,
-    )
-    from kactors.testing.maelstrom import report
-    from kactors.testing.maelstrom.messages import CannotStart
-    from kactors.testing.maelstrom.process import why_no_tracer
-    from kactors.testing.maelstrom.run import save
-    from kactors.testing.maelstrom.source import MaelstromSource
-
     runs = _runs_wanted(search, test_count)
     folder = context.with_resource(writable_directory(store))
     log_length = 10 if options.pop("log_stderr") else 3
@@ -326,9 +326,6 @@ def _settings(
     **others: Any,
 ) -> tuple[Settings, list[Notice]]:
     """Return the settings that the options give, and warnings about input that is not used."""
-    from kactors.testing.maelstrom.settings import Settings
-    from kactors.testing.maelstrom.source import NoProgram, find_program
-
     try:
         command = (find_program(program), *args)
     except NoProgram as problem:
@@ -358,9 +355,6 @@ def _settings(
 
 def _fault_kinds(faults: tuple[str, ...], nemesis: str) -> tuple[str, ...]:
     """Return the faults of ``--fault``, or those of ``--nemesis``, which has further names."""
-    from kactors.faults.names import UnknownFault, choose_faults
-    from kactors.testing.maelstrom.nemesis import FAULTS, NEMESES
-
     kinds = choose_faults(faults, FAULTS, "maelstrom")
     try:  # one by one, because a name that is repeated draws its faults twice
         names = filter(None, map(str.strip, nemesis.split(",")))
@@ -381,9 +375,6 @@ def _read_plan(
     """Return the faults of ``--fault-plan``, with a warning for each part that was left out."""
     if file is None:
         return None, []
-    from kactors.errors import KactorsError
-    from kactors.scenario.chaos_manifests.reader import left_out_warnings, read_fault_file
-
     try:
         fault_file = read_fault_file(
             file.read(), [f"n{number}" for number in range(node_count)], time_limit

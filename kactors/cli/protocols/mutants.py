@@ -9,6 +9,13 @@ import click
 from kactors.cli.common.options import DURATION, markdown_option
 from kactors.cli.common.planted_bugs import corpus_option, hunt_bugs, only_option
 from kactors.cli.common.searching import Search, search_options, shrink_option
+lazy from kactors.search.planted_bugs import check_all
+lazy from kactors.search.runner import Group
+lazy from kactors.search.user_code import import_from
+lazy from kactors.testing.mutants.corpus import load_corpus
+lazy from kactors.testing.mutants.grading import Limits, try_mutant
+lazy from kactors.testing.mutants.mutant import MutantError
+lazy from kactors.testing.mutants.report import mutant_hunt
 
 
 @click.command()
@@ -65,14 +72,6 @@ def mutants(
       2  usage error, or a bug that does not fit the code
       3  inconclusive: runs are missing, or the campaign was interrupted
     """
-    from kactors.search.planted_bugs import check_all
-    from kactors.search.runner import Group
-    from kactors.search.user_code import import_from
-    from kactors.testing.mutants.corpus import load_corpus
-    from kactors.testing.mutants.grading import Limits, try_mutant
-    from kactors.testing.mutants.mutant import MutantError
-    from kactors.testing.mutants.report import mutant_hunt
-
     import_from()
     try:
         corpus = load_corpus(package)

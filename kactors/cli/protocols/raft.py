@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Final
+from typing import IO, Final
 
 import attrs
 import click
@@ -24,12 +24,21 @@ from kactors.cli.common.searching import (
 from kactors.cli.common.shared_options import accept_options, fault_option, warn_given
 from kactors.console.safe_output import write_text
 from kactors.search.user_code import import_from
-
-if TYPE_CHECKING:
-    from kactors.evidence.acceptance import Acceptance
-    from kactors.raft.trace import TraceEvent
-    from kactors.testing.raft.run import RaftOutcome
-    from kactors.testing.raft.subject import Scope
+lazy from kactors.evidence.acceptance import Acceptance
+lazy from kactors.evidence.verdict import judge
+lazy from kactors.raft.trace import TraceEvent, ndjson
+lazy from kactors.search.overruns import in_time
+lazy from kactors.search.run_summary import cpu_s
+lazy from kactors.search.runner import Runner
+lazy from kactors.search.subject_hunt import UNLIMITED, SubjectHunt, failures_text, shrink_in_time
+lazy from kactors.testing.raft.adapters.load import NoImplementation, is_hosted, load_implementation
+lazy from kactors.testing.raft.checks.adapter_check import BrokenImplementation, checks_of
+lazy from kactors.testing.raft.checks.specification import unknown_to_the_specification
+lazy from kactors.testing.raft.report import hunt_report
+lazy from kactors.testing.raft.run import RaftOutcome, run
+lazy from kactors.testing.raft.schedules.fault_choice import kinds_named
+lazy from kactors.testing.raft.source import RaftSource
+lazy from kactors.testing.raft.subject import RaftSubject, Scope
 
 _MEMBERS_MAX: Final = 7
 
@@ -40,8 +49,6 @@ def fix_hash_seed(implementation: str) -> None:
     Such Rafts often iterate over a set of addresses, whose order would differ in the next process,
     so that no failure could be replayed.
     """
-    from kactors.testing.raft.adapters.load import is_hosted
-
     is_own_process = sys.stdout is sys.__stdout__ and {"raft", "replay", "shrink"} & {*sys.argv}
     is_random = os.environ.get("PYTHONHASHSEED", "random") == "random"
     if implementation and is_own_process and is_random and is_hosted(implementation):
@@ -146,12 +153,6 @@ def hunt_command(
       2  usage error
       3  inconclusive: nothing was tested, runs are missing or unfinished, or it was interrupted
     """
-    from kactors.search.run_summary import cpu_s
-    from kactors.search.subject_hunt import UNLIMITED, SubjectHunt, failures_text
-    from kactors.testing.raft.checks.adapter_check import BrokenImplementation
-    from kactors.testing.raft.report import hunt_report
-    from kactors.testing.raft.source import RaftSource
-
     runner, runs = search.runner, search.runs_wanted
     with runner.enforced():
         scope = _scope(implementation, members, only, search.faults, specification, aimed=True)
@@ -207,10 +208,6 @@ def _scope(
     aimed: bool,
 ) -> Scope:
     """Load the implementation, and return the restrictions that the options give."""
-    from kactors.testing.raft.adapters.load import NoImplementation, is_hosted, load_implementation
-    from kactors.testing.raft.schedules.fault_choice import kinds_named
-    from kactors.testing.raft.subject import Scope
-
     import_from()
     if implementation and is_hosted(implementation):
         purpose = "to find its state and its timeout"
@@ -290,17 +287,6 @@ def replay(
       2  usage error
       3  inconclusive: the run was ended early, or its history was too hard to check
     """
-    from kactors.evidence.verdict import judge
-    from kactors.raft.trace import ndjson
-    from kactors.search.overruns import in_time
-    from kactors.search.runner import Runner
-    from kactors.search.subject_hunt import shrink_in_time
-    from kactors.testing.raft.checks.adapter_check import checks_of
-    from kactors.testing.raft.checks.specification import unknown_to_the_specification
-    from kactors.testing.raft.run import run
-    from kactors.testing.raft.source import RaftSource
-    from kactors.testing.raft.subject import RaftSubject
-
     with search_errors():
         scope = _scope(implementation, members, only, faults, specification, aimed=aimed)
     scope = attrs.evolve(scope, accepted=[rule.value for rule in acceptance.rules])

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import IO, TYPE_CHECKING, Final
+from typing import IO, Final
 
 import attrs
 import click
@@ -12,14 +12,19 @@ from kactors.cli.common.progress import progress
 from kactors.cli.common.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.cli.common.shared_options import warn_given
 from kactors.console.safe_output import warn_unwritten, write_text
-
-if TYPE_CHECKING:
-    from kactors.evidence.verdict import Judgement
-    from kactors.search.campaign import Campaign
-    from kactors.search.run_summary import Run
-    from kactors.search.runner import Runner
-    from kactors.search.subject_hunt import SubjectHunt
-    from kactors.testing.stores.run import StoreOutcome
+lazy from kactors.evidence.verdict import Judgement
+lazy from kactors.faults import FaultPlan
+lazy from kactors.search.campaign import Campaign
+lazy from kactors.search.limits import TimeUp
+lazy from kactors.search.overruns import in_time
+lazy from kactors.search.run_summary import Run
+lazy from kactors.search.runner import Runner
+lazy from kactors.search.subject_hunt import SubjectHunt, failures_text, untested_faults
+lazy from kactors.testing.stores import StoreError, report
+lazy from kactors.testing.stores.calibration import run_without_faults
+lazy from kactors.testing.stores.report import history_text, hunt_evidence
+lazy from kactors.testing.stores.run import StoreOutcome, StoreSubject
+lazy from kactors.testing.stores.source import StoreSource
 
 _TIME_UP: Final = "the time limit came before the run had ended"
 _INTERRUPTED: Final = "the command was interrupted before the run had ended"
@@ -96,11 +101,6 @@ def store(
          store never failed over, a history was too hard to check, runs are missing, or the hunt
          was interrupted
     """
-    from kactors.search.limits import TimeUp
-    from kactors.search.subject_hunt import SubjectHunt, failures_text, untested_faults
-    from kactors.testing.stores import StoreError, report
-    from kactors.testing.stores.source import StoreSource
-
     is_hunt = number is None and not no_faults
     accepted = tuple(rule.value for rule in search.acceptance.rules)
     source = StoreSource(name, search.faults, operations, accepted)
@@ -148,8 +148,6 @@ def store(
 
 def _write_history(file: IO[str] | None, outcome: StoreOutcome | None, why_not: str) -> None:
     """Write the history of a run if it is wanted; without a run, say why the file is unchanged."""
-    from kactors.testing.stores.report import history_text
-
     if file is None:
         return
     if outcome is None:
@@ -168,12 +166,6 @@ def _hunt(
     hunt: SubjectHunt, runs: int | None, *, needs_outcome: bool
 ) -> tuple[Campaign, StoreOutcome | None, Judgement]:
     """Return the runs, the outcome of the failure or else of schedule 0, and the verdict."""
-    from kactors.search.overruns import in_time
-    from kactors.search.subject_hunt import untested_faults
-    from kactors.testing.stores.calibration import run_without_faults
-    from kactors.testing.stores.report import hunt_evidence
-    from kactors.testing.stores.run import StoreSubject
-
     subject = hunt.subject
     assert isinstance(subject, StoreSubject), "its source is a store"
     with hunt.runner.enforced(), progress("running the store without faults"):
@@ -206,8 +198,6 @@ def _hunt(
 
 def _run_one(hunt: SubjectHunt, number: int, *, no_faults: bool) -> tuple[Campaign, StoreOutcome]:
     """Run the schedule with this number."""
-    from kactors.faults import FaultPlan
-
     warn_given(["runs", "jobs", "engine", "resume", "shrink", "keep_going"], "on a single run")
     if no_faults:
         warn_given(["faults"], "with --no-faults")

@@ -95,7 +95,7 @@ async def _ordered_to_end_on_asyncio() -> str:
 def _fastest_loop() -> asyncio.AbstractEventLoop:
     """Return a loop of uvloop if that is installed, and otherwise one of asyncio."""
     try:
-        import uvloop
+        import uvloop  # noqa: PLC0415 - it is optional, so `preload` must not meet it
     except ImportError:
         return asyncio.new_event_loop()
     return uvloop.new_event_loop()

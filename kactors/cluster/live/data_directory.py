@@ -36,6 +36,10 @@ from kactors.cluster.live.settings import (
 )
 from kactors.console.safe_output import replace_file
 from kactors.transport.ca import CA_CERTIFICATE
+lazy from kactors.apiserver.audit.policy import load_policy
+lazy from kactors.cluster.components import masters, nodes
+lazy from kactors.cluster.live.containers.services import check_ipv6
+lazy from kactors.cluster.plan import Blueprint
 
 #: The host that the supervisor plays when it looks after the cluster.
 SUPERVISOR: Final = "supervisor"
@@ -193,8 +197,6 @@ class DataDirectory:
                 kubernetes=kubernetes,
             )
         if IPV6 in settings.ip_families and (settings.images if images is None else images):
-            from kactors.cluster.live.containers.services import check_ipv6
-
             check_ipv6()
         grown = self._grown(settings, nodes or 0)
         everybody = (*grown.hosts, SUPERVISOR, *identities.client_hosts())
@@ -246,8 +248,6 @@ class DataDirectory:
         if log is not None:
             settings = attrs.evolve(settings, audit_log_path=log)
         if settings.audit_policy_file:
-            from kactors.apiserver.audit.policy import load_policy
-
             load_policy(Path(settings.audit_policy_file))
             if not settings.audit_log_path:
                 default = str(self.root.resolve() / "logs" / "audit.log")
@@ -306,10 +306,6 @@ class DataDirectory:
 
     def _check(self, settings: LiveSettings) -> None:
         """Create the configurations of all components once, to detect invalid knobs early."""
-        # Commands that only read the settings do without all components.
-        from kactors.cluster.components import masters, nodes
-        from kactors.cluster.plan import Blueprint
-
         blueprint = Blueprint(settings.topology, identities.token_authority(self.pki))
         blueprint.check_knobs()
         for plan in (*masters(blueprint), *nodes(blueprint)):

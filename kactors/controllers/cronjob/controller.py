@@ -1,6 +1,6 @@
 """The CronJob controller, which creates and deletes Jobs."""
 
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 import attrs
 
@@ -28,9 +28,12 @@ from kactors.controllers.cronjob.decisions import (
 )
 from kactors.controllers.job.decisions import is_finished
 from kactors.controllers.object_controller import BEHIND_SECONDS, ObjectController, OwnWrites
-
-if TYPE_CHECKING:
-    from kactors.api.cron_schedule import CronSchedule, MalformedSchedule
+lazy from kactors.api.cron_schedule import (
+    CronSchedule,
+    MalformedSchedule,
+    UnknownTimeZone,
+    parse_schedule,
+)
 
 
 class CronJobController(ObjectController):
@@ -64,8 +67,6 @@ class CronJobController(ObjectController):
 
         Source: ``updateCronJob``.
         """
-        from kactors.api.cron_schedule import MalformedSchedule
-
         keys = ("schedule", "timeZone")
         if all(old["spec"].get(key) == new["spec"].get(key) for key in keys):
             self._enqueue(new)
@@ -80,8 +81,6 @@ class CronJobController(ObjectController):
 
     async def reconcile(self, key: str) -> float | None:
         """Create a Job if a run is due; return the seconds until the next one."""
-        from kactors.api.cron_schedule import MalformedSchedule, UnknownTimeZone
-
         cron_job = self.cron_jobs.get_by_key(key)
         if cron_job is None:
             return None
@@ -187,15 +186,11 @@ class CronJobController(ObjectController):
 
 
 def _schedule_of(cron_job: Object) -> "CronSchedule":
-    from kactors.api.cron_schedule import parse_schedule
-
     spec: Object = cron_job["spec"]
     return parse_schedule(spec["schedule"], spec.get("timeZone") or "")
 
 
 def _schedule_warning(cron_job: Object, problem: "MalformedSchedule") -> Note:
-    from kactors.api.cron_schedule import UnknownTimeZone
-
     spec: Object = cron_job["spec"]
     if isinstance(problem, UnknownTimeZone):
         zone = spec["timeZone"]

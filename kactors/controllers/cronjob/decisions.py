@@ -6,7 +6,7 @@ cleanupFinishedJobs), utils.go.
 
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from zoneinfo import ZoneInfo
 
 import attrs
@@ -29,10 +29,7 @@ from kactors.client.events import NORMAL, WARNING
 from kactors.controllers.job.decisions import is_finished
 from kactors.controllers.pods import SECOND
 from kactors.interpreter import classes
-
-if TYPE_CHECKING:
-    from kactors.api.cron_schedule import CronSchedule
-
+lazy from kactors.api.cron_schedule import MINUTE, CronSchedule
 
 _MANY: Final = 100
 _TOO_MANY: Final = (
@@ -84,8 +81,6 @@ class Plan:
 
 def job_of(cron_job: Object, scheduled_ns: int) -> Object:
     """Return the Job for one run, named after its time, so that no run happens twice."""
-    from kactors.api.cron_schedule import MINUTE
-
     template: Object = field(cron_job, "spec", "jobTemplate", default={})
     metadata = deep_copy(template.get("metadata") or {})
     annotations = {

@@ -5,7 +5,7 @@ may or may not have been applied. See `kactors.etcd.client.session` for the rule
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING, Self, TypeVar
+from typing import Self
 
 import attrs
 
@@ -58,13 +58,7 @@ from kactors.interpreter import classes
 from kactors.runtime import current_time, sleep
 from kactors.transport.envelope import Address
 from kactors.wire.sharing import encode_shared
-
-if TYPE_CHECKING:
-    from kactors.etcd.client.recording import History
-
-
-AnswerT = TypeVar("AnswerT")
-
+lazy from kactors.etcd.client.recording import History
 
 #: Seconds that one member may take before a read is repeated elsewhere.
 DEFAULT_ATTEMPT_TIMEOUT = 1.5
@@ -120,7 +114,7 @@ class EtcdClient:
         client.session, client._history, client._name = other.session, history, name
         return client
 
-    async def _await_and_record(
+    async def _await_and_record[AnswerT](
         self, request: Request[AnswerT], work: Awaitable[AnswerT]
     ) -> AnswerT:
         if self._history is None:

@@ -5,7 +5,7 @@ Only operations that its model covers are recorded: puts, reads and deletions of
 
 from collections.abc import Awaitable
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 import attrs
 
@@ -24,8 +24,6 @@ from kactors.etcd.messages.kv import (
 )
 from kactors.runtime import current_time_ns
 
-AnswerT = TypeVar("AnswerT")
-
 
 class History:
     """The recorded operations of any number of clients, whose hosts share one clock.
@@ -38,7 +36,9 @@ class History:
         self.operations: list[Operation] = []
         self._sequence = count(1)
 
-    async def record(self, client: str, request: object, work: Awaitable[AnswerT]) -> AnswerT:
+    async def record[AnswerT](
+        self, client: str, request: object, work: Awaitable[AnswerT]
+    ) -> AnswerT:
         """Wait for the response to a request, and record both."""
         action = action_of(request)
         if action is None:

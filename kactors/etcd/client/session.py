@@ -25,7 +25,7 @@ executed goes to one of them next.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kactors.actors.errors import (
     ActorFailedError,
@@ -64,8 +64,6 @@ from kactors.etcd.messages.cluster import MemberList
 from kactors.etcd.messages.maintenance import Status
 from kactors.runtime import current_time, open_nursery, sleep
 from kactors.transport.envelope import Address
-
-AnswerT = TypeVar("AnswerT")
 
 #: Errors after which it is certain that nothing was done.
 _NOT_HERE: Final = (
@@ -170,7 +168,7 @@ class Session:
         if self._leader == address:
             self._leader = None
 
-    async def read(self, message: Request[AnswerT]) -> AnswerT:
+    async def read[AnswerT](self, message: Request[AnswerT]) -> AnswerT:
         """Send a read to any member.
 
         Raises:
@@ -181,11 +179,11 @@ class Session:
         self._next += 1
         return await self._request_with_retries(message, leader=False, repeatable=True)
 
-    async def read_from_leader(self, message: Request[AnswerT]) -> AnswerT:
+    async def read_from_leader[AnswerT](self, message: Request[AnswerT]) -> AnswerT:
         """Send the leader a request that can safely be repeated. Raises as `read`."""
         return await self._request_with_retries(message, leader=True, repeatable=True)
 
-    async def write(self, message: Request[AnswerT]) -> AnswerT:
+    async def write[AnswerT](self, message: Request[AnswerT]) -> AnswerT:
         """Send the leader a request that must not be repeated automatically.
 
         Raises:
@@ -195,7 +193,7 @@ class Session:
         """
         return await self._request_with_retries(message, leader=True, repeatable=False)
 
-    async def ask_one(self, address: Address, message: Request[AnswerT]) -> AnswerT:
+    async def ask_one[AnswerT](self, address: Address, message: Request[AnswerT]) -> AnswerT:
         """Send a request to one specific member.
 
         Raises:
@@ -204,7 +202,7 @@ class Session:
         """
         return await self._requester.request(address, message, timeout=self.timeout)
 
-    async def _request_with_retries(
+    async def _request_with_retries[AnswerT](
         self, message: Request[AnswerT], *, leader: bool, repeatable: bool
     ) -> AnswerT:
         end = current_time() + self.timeout
@@ -285,7 +283,7 @@ class Session:
         if isinstance(error, AnswerTooLargeError):
             raise error
 
-    async def _request(
+    async def _request[AnswerT](
         self, address: Address, message: Request[AnswerT], patience: float
     ) -> AnswerT:
         """Send a request to one member and return its response; probe a suspect that is due."""

@@ -11,7 +11,7 @@ executed, it is repeated, until etcd's own request timeout. A response after the
 """
 
 import math
-from typing import Final, TypeVar
+from typing import Final
 
 from kactors.actors.actor import Actor
 from kactors.actors.request import Request, StreamRequest
@@ -35,9 +35,6 @@ from kactors.etcd.messages.maintenance import AwaitApplied
 from kactors.runtime import current_time, sleep
 from kactors.transport.envelope import Address
 from kactors.transport.grpc import Call
-
-AnswerT = TypeVar("AnswerT")
-EventT = TypeVar("EventT")
 
 #: Requests of all clients together that may wait for the member; etcd refuses at as many.
 _WAITING_MAX: Final = 5_000
@@ -77,7 +74,7 @@ class Backend:
         host, front = actor.address
         self._anonymous = Address(host, asker_name(front, user="", token=""))
 
-    def ask(
+    def ask[AnswerT](
         self,
         call: Call,
         message: Request[AnswerT],
@@ -116,7 +113,7 @@ class Backend:
         token = (token or "").removeprefix("Bearer ")[:_TOKEN_MAX]
         return Address(host, asker_name(front, user=call.user, token=token))
 
-    async def request(
+    async def request[AnswerT](
         self,
         call: Call,
         message: Request[AnswerT],
@@ -153,7 +150,7 @@ class Backend:
             except KactorsError as error:
                 raise grpc_error(error) from error
 
-    async def _applied_here(self, answer: AnswerT, due: float) -> AnswerT:
+    async def _applied_here[AnswerT](self, answer: AnswerT, due: float) -> AnswerT:
         """Return another member's response after the local member has caught up with it."""
         index = answer.header.applied_index  # type: ignore[attr-defined] # as in `answer_from`
         try:
@@ -163,7 +160,9 @@ class Backend:
             raise grpc_error(RequestTimedOut()) from error
         return answer_from(own, answer)
 
-    def open_stream(self, call: Call, message: StreamRequest[EventT]) -> StreamReader[EventT]:
+    def open_stream[EventT](
+        self, call: Call, message: StreamRequest[EventT]
+    ) -> StreamReader[EventT]:
         """Open a stream from the member on behalf of a client."""
         asking = self.actor.life.system.outgoing
         return asking.open_stream(self.source(call), self.member, message)

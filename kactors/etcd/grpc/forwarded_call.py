@@ -1,7 +1,7 @@
 """A gRPC call whose response from a member is pending."""
 
 from collections.abc import Awaitable, Callable, Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
@@ -17,10 +17,7 @@ from kactors.runtime import checkpoint
 from kactors.transport.envelope import Address
 from kactors.transport.grpc import Call
 from kactors.wire import evolve
-
-if TYPE_CHECKING:
-    from kactors.etcd.grpc.backend import Backend
-
+lazy from kactors.etcd.grpc.backend import Backend
 
 TooLarge = Callable[[Call, Any, AnswerTooLargeError], Awaitable[None]]
 """Answers a call whose request the member has refused because of the answer's size."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from types import TracebackType
-from typing import Final, Self, TypeVar
+from typing import Final, Self
 
 import attrs
 
@@ -41,8 +41,6 @@ from kactors.etcd.messages.lease import LeaseGrant
 from kactors.etcd.messages.watch import Event, Watch, WatchResponse
 from kactors.runtime import EndOfChannel, move_on_after, sleep
 from kactors.transport.grpc import Call, GrpcError, StatusCode
-
-AnswerT = TypeVar("AnswerT")
 
 #: Time to live of the lease granted to callers without one.
 _TTL_SECONDS: Final = 60
@@ -93,7 +91,7 @@ class Turns:
         self.prefix = name + b"/"
         self._end = prefix_end(self.prefix)
 
-    async def ask(self, request: Request[AnswerT]) -> AnswerT:
+    async def ask[AnswerT](self, request: Request[AnswerT]) -> AnswerT:
         """Send a request to the cluster.
 
         Raises:

@@ -15,7 +15,7 @@ hub's stream ends because the member has lost its leader or has stopped.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 import attrs
 
@@ -28,12 +28,10 @@ from kactors.runtime import Waiter, current_time, waiter
 from kactors.runtime.interface import current
 from kactors.transport.envelope import Address
 from kactors.wire.varint import varint
-
-if TYPE_CHECKING:
-    from kactors.actors.actor import Actor
-    from kactors.etcd.messages.kv import Header
-    from kactors.etcd.mvcc.event_buffer import WatchSpec
-    from kactors.transport.grpc import Call
+lazy from kactors.actors.actor import Actor
+lazy from kactors.etcd.messages.kv import Header
+lazy from kactors.etcd.mvcc.event_buffer import WatchSpec
+lazy from kactors.transport.grpc import Call
 
 #: Time for which a hub without watches stays, so that short watches do not restart it.
 _LINGER_SECONDS: Final = 5.0

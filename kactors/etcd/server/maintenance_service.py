@@ -46,6 +46,7 @@ from kactors.etcd.server.store import Command, Store
 from kactors.interpreter import classes
 from kactors.raft.errors import TransferRefused
 from kactors.runtime import checkpoint, current_time, sleep
+lazy from kactors.etcd.bolt.snapshots import etcd_file_pieces
 
 
 @classes.frozen(eq=False)
@@ -147,8 +148,6 @@ class MaintenanceService(MemberBase):
         store = self.store
         header = store.header(store.mvcc.revision)
         if request.for_etcd:
-            from kactors.etcd.bolt.snapshots import etcd_file_pieces
-
             async for left, piece in etcd_file_pieces(store):
                 await out.send(SnapshotResponse(header, left, piece, __version__))
             return

@@ -18,6 +18,7 @@ from kactors.node.runtime.cri import SandboxStatus
 from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.runtime import Random
 from kactors.transport.streams.sim.tcp_stack import TcpNetwork
+lazy from kactors.programs.network.datagrams import Datagrams
 
 _ZONE: Final = "cluster.local"
 _IN_NAMESPACE: Final = re.compile(r"([^.]+)\.(?:svc|pod)\.cluster\.local\.$")
@@ -124,8 +125,6 @@ class NameServers:
         """Open the UDP and TCP ports of the server in a pod; no effect on other pods."""
         if self.in_pod(sandbox) is None:
             return
-        from kactors.programs.network.datagrams import Datagrams  # most runs have no programs
-
         datagrams, stack = Datagrams.of(self.network), self.runtime.networks.target(sandbox)
 
         def on_packet(address: str, port: int, packet: bytes) -> None:

@@ -8,7 +8,7 @@ counted here.
 
 from collections.abc import Mapping
 from ipaddress import ip_network
-from typing import Any, Final, Protocol, TypeVar, runtime_checkable
+from typing import Any, Final, Protocol, runtime_checkable
 
 from kactors.actors.errors import RequestError, ResetError
 from kactors.actors.request import Request
@@ -149,9 +149,6 @@ class Connect(Request[Connected]):
     seconds: float
     pod_uid: str = ""
     started_ns: int = 0
-
-
-AnswerT = TypeVar("AnswerT")
 
 
 NETWORK_ACTOR: Final = "network"

@@ -14,6 +14,8 @@ from kactors.api.objects import Object
 from kactors.api.service_addresses import canonical_ip
 from kactors.interpreter import classes
 
+PROXIED: Final = "!service.kubernetes.io/headless,!service.kubernetes.io/service-proxy-name"
+"""Selects the Services that have rules: not the headless ones, nor those of another proxy."""
 SERVICE_NAME_LABEL: Final = "kubernetes.io/service-name"
 
 

@@ -9,7 +9,7 @@ Source: kubernetes cri-api pkg/apis/runtime/v1/api.proto (Exec, Attach, PortForw
 
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 import attrs
 
@@ -23,11 +23,10 @@ from kactors.node.runtime.cri import ContainerStatus
 from kactors.node.runtime.files import ContainerFiles
 from kactors.node.runtime.log import ContainerLog, Line
 from kactors.runtime import sleep
-
-if TYPE_CHECKING:
-    from kactors.node.runtime.shell import Shell, Terminal
-    from kactors.node.runtime.web_commands import Web
-
+lazy from kactors.node.runtime.shell import CommandNotFound, Shell, Terminal
+lazy from kactors.node.runtime.web_commands import Web
+lazy from kactors.transport.http.messages import MalformedMessage, head_of
+lazy from kactors.transport.http.server import HttpLimits, RequestParser
 
 _NOT_FOUND: Final = 127
 #: The time that starting a command takes. It is above the batch period of endpoints: as in real
@@ -163,8 +162,6 @@ class SimulatedAccess:
     def _new_shell(
         self, hostname: str, container: ContainerStatus, terminal: "Terminal"
     ) -> "Shell":
-        from kactors.node.runtime.shell import Shell
-
         variables = self.runtime.environment(container.id)
         return Shell(
             self.runtime.files(container.id),
@@ -177,8 +174,6 @@ class SimulatedAccess:
 
     async def succeeds(self, container: ContainerStatus, command: Sequence[str]) -> bool:
         """Run a command without a terminal; return whether it succeeds. Unknown commands do."""
-        from kactors.node.runtime.shell import CommandNotFound
-
         shell = self._new_shell("", container, _Nowhere())
         shell.is_hook = True
         try:
@@ -212,9 +207,6 @@ class SimulatedAccess:
 
     async def forward(self, pod: Object, port: int, terminal: "Terminal") -> None:
         """Answer connections to a port like an HTTP server with one fixed response."""
-        from kactors.transport.http.messages import MalformedMessage
-        from kactors.transport.http.server import HttpLimits, RequestParser
-
         uid = pod["metadata"]["uid"]
         listener = self.runtime.listener(uid, port, "TCP")
         if listener is None and self.runtime.hangs_at(uid, port, "TCP"):
@@ -250,7 +242,5 @@ class SimulatedAccess:
 
 
 def _http_ok_head(body: bytes) -> bytes:
-    from kactors.transport.http.messages import head_of
-
     kind = (b"content-type", b"text/plain; charset=utf-8")
     return head_of(200, (kind, (b"content-length", b"%d" % len(body))))

@@ -7,7 +7,7 @@ Containers that are functions of time answer HTTP requests there with their fixe
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
 
 import attrs
 
@@ -25,10 +25,9 @@ from kactors.transport.streams.sim.network import SimStream, SimStreamNetwork
 from kactors.transport.streams.sim.pod_links import LinkEnd, PodLinks
 from kactors.transport.streams.sim.pods import PodStack
 from kactors.transport.streams.sim.tcp_stack import TcpNetwork, TcpStack
-
-if TYPE_CHECKING:
-    from kactors.node.runtime.shell import Terminal
-
+lazy from kactors.node.runtime.port_probes import call_hook, probe_port
+lazy from kactors.node.runtime.shell import Terminal
+lazy from kactors.programs.network.name_server import NAMESERVER
 
 _ALL_ADDRESSES: Final = ("", "0.0.0.0", "::")  # noqa: S104 - simulated addresses
 _HOOK_SECONDS: Final = 3600.0
@@ -236,8 +235,6 @@ class PodNetworks:
 
     def files(self, pod: Object, sandbox: SandboxStatus) -> dict[str, str]:
         """Return the files with a pod's names and resolver, by their paths without the slash."""
-        from kactors.programs.network.name_server import NAMESERVER
-
         node = self._host.name
         servers = (self.dns or NAMESERVER,)  # the world's resolver replaces missing DNS servers
         node_hosts = f"127.0.0.1\tlocalhost\n{sandbox.ip}\t{node}\n"
@@ -255,8 +252,6 @@ class PodNetworks:
         Args:
             seconds: the timeout; by default that of the probe, or else an hour.
         """
-        from kactors.node.runtime.port_probes import probe_port  # it imports the HTTP client
-
         seconds = seconds or probe.get("timeoutSeconds") or _HOOK_SECONDS
         return await probe_port(self._host.network, sandbox.ip, ports, probe, seconds)
 
@@ -264,8 +259,6 @@ class PodNetworks:
         self, sandbox: SandboxStatus, handler: Object, ports: tuple[Object, ...]
     ) -> str:
         """Execute a hook that is not a command; see `port_probes.call_hook`."""
-        from kactors.node.runtime.port_probes import call_hook  # it imports the HTTP client
-
         return await call_hook(self._host.network, sandbox.ip, ports, handler, _HOOK_SECONDS)
 
     async def forward(self, pod: Object, port: int, terminal: "Terminal") -> None:

@@ -19,6 +19,7 @@ from kactors.transport.endpoint import join_endpoint
 from kactors.transport.http.client import Answer, HttpClient
 from kactors.transport.http.messages import MalformedMessage
 from kactors.transport.streams import ConnectionRefused, StreamError, StreamNetwork
+lazy from kactors.transport.grpc import GrpcClient, GrpcError
 
 _GOOD: Final = range(200, 400)
 _MOVED: Final = (301, 302, 303, 307, 308)
@@ -114,8 +115,6 @@ async def call_hook(
 
 
 async def _grpc_health_check(network: StreamNetwork, service: str, ip: str, port: int) -> str:
-    from kactors.transport.grpc import GrpcClient, GrpcError  # few probes need HTTP/2
-
     stream = await network.connect(ip, port)
     name = service.encode()
     request = b"\x0a" + _encode_varint(len(name)) + name if name else b""

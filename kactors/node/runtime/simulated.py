@@ -12,7 +12,7 @@ host. Only the notification that a container has ended needs a timer, which is t
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, ClassVar, Final, Protocol
+from typing import ClassVar, Final, Protocol
 
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
@@ -41,11 +41,8 @@ from kactors.node.runtime.pod_networks import PodNetworks
 from kactors.node.timings import RuntimeDelays
 from kactors.runtime import Clock, Random, current_time, sleep
 from kactors.runtime.clock import NANOSECONDS
-
-if TYPE_CHECKING:
-    from kactors.node.dns.records import NameServer
-    from kactors.node.runtime.web_commands import Web
-
+lazy from kactors.node.dns.records import NameServer
+lazy from kactors.node.runtime.web_commands import Web
 
 #: The shortest pause: less might be no time at all, as clocks count nanoseconds and sums do not.
 _MOMENT: Final = 1e-6

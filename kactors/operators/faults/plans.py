@@ -13,8 +13,7 @@ from typing import Final
 
 import attrs
 
-from kactors.cluster.addresses import APISERVER
-from kactors.cluster.components import CONTROLLER_MANAGER
+from kactors.cluster.addresses import APISERVER, CONTROLLER_MANAGER
 from kactors.faults.fault import Fault
 from kactors.faults.host import KillActor, Pause
 from kactors.faults.message import Hold

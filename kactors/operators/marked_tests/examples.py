@@ -4,17 +4,16 @@ import pickle
 import traceback
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
+lazy from hypothesis import HealthCheck, settings
 
 from kactors.forks.forked_process import Death, in_copy
 from kactors.testing.sweeps.causes import finding_of
-
-if TYPE_CHECKING:
-    from kactors.evidence.notice import Notice
-    from kactors.operators.marked_tests.run import Running
-    from kactors.operators.scripted.records import Facts
+lazy from kactors.evidence.notice import Notice
+lazy from kactors.operators.marked_tests.run import Running
+lazy from kactors.operators.scripted.records import Facts
 
 
 def has_examples(item: pytest.Item) -> bool:
@@ -28,8 +27,6 @@ def fork_examples(item: pytest.Item, running: "Running") -> Generator[None]:
     if not has_examples(item):
         yield
         return
-    from hypothesis import HealthCheck, settings
-
     test: Any = item.obj  # type: ignore[attr-defined]
     function = getattr(test, "__func__", test)
     before: Any = getattr(function, "_hypothesis_internal_use_settings", settings.default)

@@ -15,6 +15,7 @@ from typing import Any, Final
 import pytest
 
 from kactors.operators.scripted.schedule import FaultsOfPart
+lazy from kactors import scenario
 
 _LOOPS: Final = (ast.For, ast.AsyncFor, ast.While, ast.FunctionDef, ast.AsyncFunctionDef)
 #: Tests in classes inside of classes are left out.
@@ -216,8 +217,6 @@ class _Imports:
 
     def add_names(self, expression: str) -> None:
         """Import the classes that the source of a fault or topology mentions."""
-        from kactors import scenario
-
         for node in ast.walk(ast.parse(expression, mode="eval")):
             if isinstance(node, ast.Name) and hasattr(scenario, node.id):
                 self.add_from("kactors.scenario", node.id)

@@ -6,7 +6,6 @@ from contextlib import contextmanager
 from functools import partial
 from itertools import filterfalse
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import attrs
 import pytest
@@ -26,9 +25,7 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.timeline import fault_spans
 from kactors.testing.sweeps.caller import Caller
 from kactors.testing.sweeps.causes import finding_of, parts_of
-
-if TYPE_CHECKING:
-    from kactors.operators.scripted.live import LiveCluster
+lazy from kactors.operators.scripted.live import LiveCluster, live_cluster
 
 
 @attrs.define
@@ -213,8 +210,6 @@ def cluster_of(item: pytest.Item) -> "Generator[Cluster | LiveCluster]":
     marker = item.get_closest_marker("kactors")
     assert marker is not None, "the fixture has looked"
     if marker.kwargs.get("live"):
-        from kactors.operators.scripted.live import live_cluster
-
         with live_cluster(options_of((), dict(marker.kwargs)), Path(item.path).parent) as live:
             yield live
         return

@@ -5,7 +5,7 @@ from typing import Final, Literal
 
 import attrs
 
-from kactors.cluster.components import CONTROLLER_MANAGER, KUBELET, SCHEDULER
+from kactors.cluster.addresses import CONTROLLER_MANAGER, KUBELET, SCHEDULER
 from kactors.cluster.http_front import HTTP_FRONT
 from kactors.controllers.controller_manager import CONTROLLERS
 from kactors.faults.fault import Fault

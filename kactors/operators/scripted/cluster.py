@@ -23,7 +23,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from types import FrameType
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import attrs
 
@@ -74,8 +74,6 @@ _FAULTS_LAST_S: Final = 86_400
 
 #: The exit statuses of a command that was not found, or cannot be executed.
 _CANNOT_START: Final = (126, 127)
-
-T = TypeVar("T")
 
 
 class NotSettled(AssertionError):
@@ -487,7 +485,7 @@ class Cluster(StoredObjects):
                 longest_s = self._options.chaos * _DELAY_SHARE_MAX
                 self.run_for(round(longest_s * self._random_delays.random(), 3))
 
-    def _call_with_retries(self, action: Callable[[], T]) -> T:
+    def _call_with_retries[T](self, action: Callable[[], T]) -> T:
         """Call the API as an administrator, and retry while faults make that fail."""
         for _ in range(_RETRIES):
             try:

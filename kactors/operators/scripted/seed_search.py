@@ -24,6 +24,8 @@ from kactors.search import Subject, items_of, shrink_schedule
 from kactors.search.overruns import in_time
 from kactors.search.runner import Job, Runner
 from kactors.testing.sweeps.causes import Causes
+lazy from kactors.programs import patches
+lazy from kactors.programs.imports.module_space import stock
 
 _SHRINKING_RUNS_MAX: Final = 60
 #: Lives of programs in one run that find their modules imported.
@@ -146,9 +148,6 @@ class SeedSearch:
 
     def _search(self, seeds: Sequence[int], faultless: Run, news: Connection) -> SearchResult:
         if "kactors.programs.patches" in sys.modules:
-            from kactors.programs import patches
-            from kactors.programs.imports.module_space import stock
-
             patches.install()
             stock(faultless.private, min(_STOCKED, len(seeds)))
 

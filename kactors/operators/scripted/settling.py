@@ -19,7 +19,7 @@ from kactors.api.errors import Forbidden, NotFound
 from kactors.api.meta import annotations_of
 from kactors.api.objects import Object, field
 from kactors.client.controller import Controller
-from kactors.cluster.components import CONTROLLER_MANAGER, SCHEDULER
+from kactors.cluster.addresses import CONTROLLER_MANAGER, SCHEDULER
 from kactors.console.plain_text import file_and_line
 from kactors.node.node_agent import LEASE_NAMESPACE
 from kactors.operators.runs.observation import is_lock, lease_seconds

@@ -13,7 +13,7 @@ from kactors.operators.services.resp import CommandError, Push, SimpleString, en
 _DATABASES: Final = 16
 _QUEUED: Final = SimpleString("QUEUED")
 _PONG: Final = SimpleString("PONG")
-_SENT: Final = object()
+_SENT = sentinel("_SENT")
 """Stands for a reply that was sent already."""
 #: The commands that take effect immediately, also within a transaction.
 _AT_ONCE: Final = ("multi", "exec", "discard", "watch", "quit")

@@ -2,11 +2,9 @@
 
 from collections import Counter
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kactors.operators.services.resp import CommandError
-
-T = TypeVar("T")
 
 _WRONG: Final = "WRONGTYPE Operation against a key holding the wrong kind of value"
 
@@ -28,7 +26,7 @@ class Database:
         self._now = now
         self._ends: dict[bytes, float] = {}
 
-    def get(self, key: bytes, kind: type[T]) -> T | None:
+    def get[T](self, key: bytes, kind: type[T]) -> T | None:
         """Return a value; None if it does not exist.
 
         Raises:
@@ -41,7 +39,7 @@ class Database:
             raise CommandError(_WRONG)
         return value
 
-    def change(self, key: bytes, kind: type[T]) -> T:
+    def change[T](self, key: bytes, kind: type[T]) -> T:
         """Return a value to change in place; create an empty one if it does not exist."""
         value = self.get(key, kind)
         if value is None:

@@ -10,12 +10,10 @@ import os
 import stat
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from kactors.programs.files.open_files import on_machine, read_bytes
-
-if TYPE_CHECKING:
-    from kactors.programs.files.host_files import HostFiles
+lazy from kactors.programs.files.host_files import HostFiles
 
 
 class Change(NamedTuple):

@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from fnmatch import fnmatchcase
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from kactors.programs.files.handover import Change, Executables, Handover
 from kactors.programs.files.host_root import HostRoot, bytes_of, reopen
@@ -32,10 +32,8 @@ from kactors.programs.files.open_files import (
     write_bytes,
 )
 from kactors.system.platforms import KERNEL_FOLDERS
-
-if TYPE_CHECKING:
-    from kactors.programs.placement import Attempt
-    from kactors.runtime.sim import SimHost
+lazy from kactors.programs.placement import Attempt
+lazy from kactors.runtime.sim import SimHost
 
 SHARED_VARIABLE: Final = "KACTORS_SHARED_FOLDERS"
 """The environment variable with further folders that all hosts share with the machine."""

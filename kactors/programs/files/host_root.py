@@ -21,7 +21,7 @@ import stat
 import weakref
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kactors.evidence.notice import Notice
 from kactors.programs.errors import AS_EXECUTABLE
@@ -36,9 +36,7 @@ from kactors.programs.files.open_files import (
 from kactors.storage.medium import Content
 from kactors.storage.mirror import Mirror
 from kactors.storage.sim_disk import SimDisk
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim import SimHost
+lazy from kactors.runtime.sim import SimHost
 
 
 class HostRoot:

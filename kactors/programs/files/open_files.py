@@ -12,15 +12,13 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from io import FileIO
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakSet
 
 from kactors.programs.current import current
 from kactors.system import platforms
-
-if TYPE_CHECKING:
-    from kactors.programs.files.host_files import HostFiles
-    from kactors.programs.placement import Attempt
+lazy from kactors.programs.files.host_files import HostFiles
+lazy from kactors.programs.placement import Attempt
 
 
 class _Ending(_local):

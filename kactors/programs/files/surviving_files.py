@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import os
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 from kactors.evidence.notice import Notice
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
-    from kactors.transport.streams.sim.tcp_stack import TcpStack
+lazy from kactors.programs.processes.process import Process
+lazy from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 _written: Final[WeakKeyDictionary[object, dict[str, bool]]] = WeakKeyDictionary()
 """For each host, the paths that its programs have written, and whether the power failed since."""

@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from kactors.programs.grpcio.engine import Engine, Link, Queue, Timer
 from kactors.programs.grpcio.settings import Metadatum, decode_metadata, encode_metadata
@@ -27,9 +27,7 @@ from kactors.transport.grpc.status import (
 from kactors.transport.http2.frames import ConnectionClosed, ErrorCode
 from kactors.transport.http2.headers import Headers, encode_headers
 from kactors.transport.http2.stream import Stream
-
-if TYPE_CHECKING:
-    from kactors.programs.grpcio.channels import Channel
+lazy from kactors.programs.grpcio.channels import Channel
 
 _RESPONSE: Final = encode_headers([(":status", "200"), ("content-type", "application/grpc")])
 _CODES_OF_HTTP: Final = {

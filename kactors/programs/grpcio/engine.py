@@ -19,7 +19,7 @@ import socket
 from collections import deque
 from collections.abc import Callable
 from itertools import count
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakKeyDictionary, ref
 
 from kactors.evidence.notice import Notice
@@ -32,10 +32,8 @@ from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.http2.connection import Accept, Http2Connection
 from kactors.transport.http2.frames import ConnectionFault, Http2Limits
 from kactors.transport.streams.sim.endpoint import WINDOW_BYTES
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.process import Process
+lazy from kactors.programs.processes.thread import ProgramThread
 
 Action = Callable[[], None]
 

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import Any, Final, NoReturn
 
 import grpc
 import grpc._channel
@@ -29,9 +29,7 @@ from kactors.programs.patches.ordering import WeakList
 from kactors.programs.patches.refusals import unknown_grpcio
 from kactors.programs.patches.replacing import for_all_code, for_programs, replacements_in
 from kactors.programs.plain_code import NEEDS_LOOP
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _CLASSES: Final = {
     "Channel": blocking.Channel,

@@ -9,14 +9,12 @@ import base64
 import binascii
 import re
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
+from typing import Any, Final, NamedTuple, NoReturn
 
 from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.transport.http2.headers import HeaderBlock, Headers, encode_headers
-
-if TYPE_CHECKING:
-    from kactors.programs.grpcio.engine import Engine
-    from kactors.programs.processes.process import Process
+lazy from kactors.programs.grpcio.engine import Engine
+lazy from kactors.programs.processes.process import Process
 
 _DEFAULTS: Final[dict[str, Any]] = {
     "grpc.max_receive_message_length": 4 * 2**20,

@@ -9,8 +9,11 @@ from functools import cache
 from importlib.util import find_spec
 from types import ModuleType
 from typing import Any, Final
+lazy import asyncio
 
 import attrs
+
+lazy from kactors.programs.loops.loop import ProgramLoop, ProgramPolicy
 
 
 @attrs.frozen(eq=False)
@@ -54,7 +57,7 @@ _MODULES: Final = {own: own.module for own in _OWN}
 HIDDEN: Final = ("uvloop",)
 """Modules whose event loops ignore virtual time; programs get replacements."""
 
-_ABSENT: Final = object()
+_ABSENT = sentinel("_ABSENT")
 
 
 class ModuleGlobals:
@@ -118,9 +121,6 @@ def _install() -> None:
 
 def uvloop() -> ModuleType:
     """Return a replacement for the module uvloop."""
-    import asyncio  # not above, because users' code without a loop needs this module, too
-
-    from kactors.programs.loops.loop import ProgramLoop, ProgramPolicy
 
     def run(main: Coroutine[Any, Any, Any], *, debug: bool | None = None, **_: Any) -> Any:
         return asyncio.run(main, debug=debug)

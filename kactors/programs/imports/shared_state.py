@@ -28,7 +28,7 @@ from kactors.evidence.notice import Notice
 from kactors.programs.errors import AS_EXECUTABLE
 from kactors.runtime.frames import is_users_module
 
-_ABSENT: Final = object()
+_ABSENT = sentinel("_ABSENT")
 _NO_ATTRIBUTES: Final[dict[str, Any]] = {}
 _COLLECTIONS: Final = (list, deque, set)
 _PLAIN: Final = (bool, int, float, str, bytes)

@@ -31,7 +31,7 @@ from types import CellType, FunctionType, MemberDescriptorType, ModuleType
 from typing import Any, Final, NamedTuple
 from weakref import ReferenceType
 
-_ABSENT: Final = object()
+_ABSENT = sentinel("_ABSENT")
 _CACHED_FUNCTION: Final[Any] = type(cache(len))
 #: These lead to no state of a library. The last one has the caches of ``isinstance``.
 LEAVES: Final = frozenset(

@@ -23,7 +23,7 @@ from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from contextvars import Context
 from functools import lru_cache
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 
 from kactors.programs import patches
 from kactors.programs.current import current
@@ -42,8 +42,6 @@ from kactors.runtime.aio.runtime import AsyncioRuntime
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.interface import AsyncFunction
 from kactors.runtime.sim import SimHost
-
-T = TypeVar("T")
 
 _NAME: Final = "actors"
 _LIFE: Final = 99
@@ -126,7 +124,7 @@ class _HostRuntime(AsyncioRuntime):
         """Create a task with a reproducible hash."""
         return _RuntimeTask(coroutine, loop=self.loop, name=name, context=context)
 
-    def call(self, function: Callable[..., T], *args: Any) -> T:
+    def call[T](self, function: Callable[..., T], *args: Any) -> T:
         """Call a plain function with the clocks, the loop and the other globals of the process."""
         if current.thread is not None and current.thread.process is self._process:
             return super().call(function, *args)

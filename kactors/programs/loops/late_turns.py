@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import math
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.processes.clock import SLACK_NS
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.sim.timing import TOGETHER_NS
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim import Kernel
+lazy from kactors.runtime.sim import Kernel
 
 _RESOLUTION_SECONDS: Final = 0.000_99
 """A real loop waits for whole milliseconds, so timers that are closer often fire in one turn."""

@@ -33,7 +33,7 @@ from collections.abc import Callable
 from contextvars import Context
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.current import current
 from kactors.programs.errors import ProgramError
@@ -44,11 +44,8 @@ from kactors.programs.processes.clock import read_ns
 from kactors.programs.processes.signals import LoopDescriptor
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.sim.coroutine_cleanup import CLOSINGS_MAX
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
-    from kactors.programs.processes.thread import ProgramThread
-
+lazy from kactors.programs.processes.process import Process
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _Task: Final[Any] = asyncio.Task
 _run_handle: Final = asyncio.Handle._run

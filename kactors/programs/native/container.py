@@ -9,7 +9,7 @@ import signal
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from enum import IntEnum
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 import attrs
 
@@ -18,11 +18,9 @@ from kactors.programs.native.keeper import keeper
 from kactors.programs.native.process import NativeProcess
 from kactors.programs.native.supervisor import FromTracer, Message, ToTracer
 from kactors.runtime import Event
-
-if TYPE_CHECKING:
-    from kactors.programs.native.disk import HostFolder
-    from kactors.runtime.sim import SimHost
-    from kactors.transport.streams.sim.tcp_stack import TcpStack
+lazy from kactors.programs.native.disk import HostFolder
+lazy from kactors.runtime.sim import SimHost
+lazy from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 KILLED: Final = 128 + signal.SIGKILL
 

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.files.handover import Change
 from kactors.programs.files.host_files import HostFiles
@@ -25,9 +25,7 @@ from kactors.programs.native.disk_copy import DiskCopy
 from kactors.programs.native.journal import Journal
 from kactors.programs.native.keeper import keeper
 from kactors.programs.native.machine_disk import HOME, OWN_SETTINGS, MachineDisk
-
-if TYPE_CHECKING:
-    from kactors.programs.native.disk import HostFolder
+lazy from kactors.programs.native.disk import HostFolder
 
 _PATH: Final = re.compile(r"/[^\s,:;'\"=?]+")
 

@@ -8,15 +8,13 @@ import struct
 import sys
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.programs.current import TracedFrame
 from kactors.programs.native.cpython import CPython, Memory, UnreadableError
 from kactors.programs.native.machine_disk import HOME, MachineDisk
-
-if TYPE_CHECKING:
-    from kactors.programs.native.supervisor import Message
-    from kactors.runtime.sim import SimHost
+lazy from kactors.programs.native.supervisor import Message
+lazy from kactors.runtime.sim import SimHost
 
 _CALLER: Final = struct.Struct("<iii")
 """The real process, its image, and the thread's number on the host; see ``frames.c``."""

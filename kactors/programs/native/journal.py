@@ -6,12 +6,9 @@ import os
 import weakref
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from kactors.programs.native.keeper import keeper, new_number
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim import SimHost
+lazy from kactors.runtime.sim import SimHost
 
 _journals: weakref.WeakKeyDictionary[object, Journal] = weakref.WeakKeyDictionary()
 

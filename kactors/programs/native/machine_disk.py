@@ -10,18 +10,16 @@ from contextlib import suppress
 from functools import cache, partial
 from hashlib import sha256
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.native.disk import HostFolder
 from kactors.programs.native.mounts import Mount
 from kactors.programs.native.sandbox import Sandbox
 from kactors.programs.network.name_server import NAMESERVER
 from kactors.system import platforms
-
-if TYPE_CHECKING:
-    from kactors.programs.native.disk_copy import DiskCopy
-    from kactors.programs.native.process import NativeProcess
-    from kactors.runtime.sim import SimHost
+lazy from kactors.programs.native.disk_copy import DiskCopy
+lazy from kactors.programs.native.process import NativeProcess
+lazy from kactors.runtime.sim import SimHost
 
 HOME: Final = "/home/program"
 """The path at which programs see the folder in which kactors was started."""

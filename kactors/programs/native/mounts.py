@@ -11,15 +11,13 @@ from contextlib import suppress
 from functools import lru_cache
 from hashlib import sha256
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
 from kactors.programs.native.journal import Journal
 from kactors.programs.native.keeper import as_root, keeper
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim import SimHost
+lazy from kactors.runtime.sim import SimHost
 
 _KERNEL_FOLDERS: Final = (Path("/dev"), Path("/proc"), Path("/sys"))
 _SMALL_BYTES: Final = 65_536

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from kactors.programs.native.journal import Journal
 from kactors.programs.native.keeper import flag_word, keeper
 from kactors.programs.native.mounts import Volume
-
-if TYPE_CHECKING:
-    from kactors.programs.native.process import NativeProcess
-    from kactors.runtime.sim import SimHost
+lazy from kactors.programs.native.process import NativeProcess
+lazy from kactors.runtime.sim import SimHost
 
 
 class Sandbox:

@@ -8,7 +8,7 @@ from enum import IntEnum
 from functools import partial
 from itertools import islice
 from struct import Struct
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from kactors.evidence.notice import Notice
 from kactors.programs.native.addresses import ADDRESS_SIZE, pack_address, unpack_address
@@ -17,14 +17,11 @@ from kactors.programs.native.supervisor import FromTracer, Message, ToTracer
 from kactors.programs.network.datagrams import Datagram, DatagramSocket
 from kactors.programs.network.options import HARMLESS, name_of
 from kactors.programs.network.socket_rules import Address, Claim, SocketRules
-from kactors.transport.streams.sim.endpoint import Backlog
+from kactors.transport.streams.sim.endpoint import Backlog, Endpoint
 from kactors.transport.streams.sim.ports import ANY_V4, ANY_V6, EVERY, Binding, is_loopback
-
-if TYPE_CHECKING:
-    from kactors.programs.native.supervisor import Supervisor
-    from kactors.runtime.sim import SimHost
-    from kactors.transport.streams.sim.endpoint import Endpoint
-    from kactors.transport.streams.sim.tcp_stack import TcpStack
+lazy from kactors.programs.native.supervisor import Supervisor
+lazy from kactors.runtime.sim import SimHost
+lazy from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 _DETAILS: Final = Struct("<i5?")
 _HOPS: Final = Struct("<BB?x")

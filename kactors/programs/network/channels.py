@@ -15,17 +15,15 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakKeyDictionary, WeakSet
 
 from kactors.programs.current import outside_of_programs
 from kactors.programs.files.open_files import open_descriptors
 from kactors.programs.network.sockets import Descriptor
 from kactors.system.platforms import IS_LINUX, epoll_interests
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
-    from kactors.runtime.sim import SimHost
+lazy from kactors.programs.processes.process import Process
+lazy from kactors.runtime.sim import SimHost
 
 Opener = Callable[[], Sequence[int]]
 """Returns the descriptors of the two ends of a new pipe or pair."""

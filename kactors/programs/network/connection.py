@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import errno
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kactors.transport.streams.base import ConnectionRefused, ConnectionTimedOut, HostNotFound
-from kactors.transport.streams.sim.endpoint import ignore_change
+from kactors.transport.streams.sim.endpoint import Endpoint, ignore_change
 from kactors.transport.streams.sim.keepalive import Keepalive
-
-if TYPE_CHECKING:
-    from kactors.transport.streams.sim.endpoint import Endpoint
 
 CONNECT_RETRIES: Final = 6
 _NUMBERS: Final = {

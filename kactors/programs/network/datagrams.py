@@ -7,16 +7,14 @@ import weakref
 from collections.abc import Callable
 from contextlib import suppress
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import attrs
 
 from kactors.programs.network.name_server import NAMESERVER, answer_to
 from kactors.transport.streams.base import HostNotFound
 from kactors.transport.streams.sim.ports import EVERY, Binding, is_loopback
-
-if TYPE_CHECKING:
-    from kactors.transport.streams.sim.tcp_stack import TcpNetwork, TcpStack
+lazy from kactors.transport.streams.sim.tcp_stack import TcpNetwork, TcpStack
 
 _KIND: Final = 65
 """The envelope kind under which links draw random numbers for datagrams."""

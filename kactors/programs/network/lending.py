@@ -14,14 +14,11 @@ import signal
 import socket
 from collections.abc import Callable
 from contextlib import closing, suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.current import outside_of_programs
 from kactors.programs.network.socket_rules import system_error
-
-if TYPE_CHECKING:
-    from kactors.programs.network.tcp import TcpSocket
-
+lazy from kactors.programs.network.tcp import TcpSocket
 
 _BYTES: Final = 65_536
 _PAIR_BYTES: Final = 100_000

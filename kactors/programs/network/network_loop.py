@@ -8,7 +8,7 @@ import sys
 from abc import ABC, abstractmethod
 from asyncio import base_events, unix_events
 from socket import AF_UNIX
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from kactors.programs.current import current
@@ -17,9 +17,7 @@ from kactors.programs.network.new_sockets import simulate_descriptor
 from kactors.programs.network.resolver import name_info
 from kactors.programs.network.sockets import READABLE, WRITABLE, Socket
 from kactors.programs.network.unix import check_own_files
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
+lazy from kactors.programs.processes.process import Process
 
 _WRITABLE_OR_ENDED: Final = WRITABLE | select.POLLHUP
 

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import _socket
 import errno
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.network.sockets import PEER_ENDED, Descriptor, Socket
 from kactors.programs.network.tcp import TcpSocket
 from kactors.programs.network.udp import UdpSocket
 from kactors.programs.network.unix import DatagramPairEnd, UnixDatagrams, UnixStream, events_of
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
+lazy from kactors.programs.processes.process import Process
 
 _Real: Final[Any] = _socket.socket
 _KINDS: Final = {_socket.SOCK_STREAM: TcpSocket, _socket.SOCK_DGRAM: UdpSocket}

@@ -6,13 +6,11 @@ import ipaddress
 import operator
 import socket
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.transport.streams.base import HostNotFound
 from kactors.transport.streams.sim.tcp_stack import LOOPBACK, is_address
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
+lazy from kactors.programs.processes.process import Process
 
 _MAPPED: Final = "::ffff:"
 _SERVICES: Final = {"": 0, "http": 80, "https": 443}

@@ -5,21 +5,25 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 from kactors.evidence.notice import Notice
 from kactors.programs.network.datagrams import Datagrams, is_broadcast, is_multicast
 from kactors.transport.streams.base import AddressInUse
-from kactors.transport.streams.sim.endpoint import Backlog
-from kactors.transport.streams.sim.ports import ANY_V4, ANY_V6, EVERY, LOCAL, Binding, is_loopback
-
-if TYPE_CHECKING:
-    from kactors.programs.network.connection import Connection
-    from kactors.runtime.sim import SimHost
-    from kactors.transport.streams.sim.endpoint import Endpoint
-    from kactors.transport.streams.sim.ports import Ports
-    from kactors.transport.streams.sim.tcp_stack import TcpStack
+from kactors.transport.streams.sim.endpoint import Backlog, Endpoint
+from kactors.transport.streams.sim.ports import (
+    ANY_V4,
+    ANY_V6,
+    EVERY,
+    LOCAL,
+    Binding,
+    Ports,
+    is_loopback,
+)
+lazy from kactors.programs.network.connection import Connection
+lazy from kactors.runtime.sim import SimHost
+lazy from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 Address = tuple[str, int]
 """An IP address and a port."""

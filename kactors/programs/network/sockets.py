@@ -18,7 +18,7 @@ import select
 import socket
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 from weakref import ref
 
 from greenlet import GreenletExit
@@ -32,12 +32,8 @@ from kactors.programs.network.socket_rules import Address, Claim, SocketRules, s
 from kactors.system import platforms
 from kactors.transport.streams.sim.endpoint import Backlog
 from kactors.transport.streams.sim.ports import ANY_V4, ANY_V6, Binding, is_loopback
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
-    from kactors.programs.processes.thread import ProgramThread
-
-T = TypeVar("T")
+lazy from kactors.programs.processes.process import Process
+lazy from kactors.programs.processes.thread import ProgramThread
 
 READABLE: Final = select.POLLIN | select.POLLHUP | select.POLLERR
 WRITABLE: Final = select.POLLOUT | select.POLLERR
@@ -172,7 +168,7 @@ class Sockets:
         for pair in tuple(self.pairs) if simulated is None else ():
             pair.changed()
 
-    def attempt(
+    def attempt[T](
         self,
         action: Callable[[], T],
         timeout: float | None,
@@ -311,7 +307,7 @@ class Socket:
         if number := self.take_error():
             raise system_error(number)
 
-    def _blocking(
+    def _blocking[T](
         self, sock: Any, action: Callable[[], T], flags: int = 0, *, sends: bool = False
     ) -> T:
         """Call a function, and repeat that as long as the socket object would block."""

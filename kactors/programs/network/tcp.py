@@ -8,16 +8,13 @@ from __future__ import annotations
 import errno
 import select
 import socket
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.network.connection import Connection
 from kactors.programs.network.resolver import socket_address
 from kactors.programs.network.socket_rules import system_error
 from kactors.programs.network.sockets import DONT_WAIT, PEEK, Descriptor, Socket
-from kactors.transport.streams.sim.endpoint import ignore_change
-
-if TYPE_CHECKING:
-    from kactors.transport.streams.sim.endpoint import Backlog, Endpoint
+from kactors.transport.streams.sim.endpoint import Backlog, Endpoint, ignore_change
 
 _BACKLOG: Final = 128
 _BACKLOG_MAX: Final = 4096

@@ -7,16 +7,13 @@ import select
 import socket
 from _socket import inet_ntop  # an import of PySyncObj replaces that of `socket` with a broken one
 from collections import deque
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.network.datagrams import Datagram, DatagramSocket, is_broadcast, is_multicast
 from kactors.programs.network.resolver import socket_address
 from kactors.programs.network.socket_rules import Address, system_error
-from kactors.programs.network.sockets import DONT_WAIT, PEEK, Socket
-
-if TYPE_CHECKING:
-    from kactors.programs.network.sockets import Sockets
-    from kactors.transport.streams.sim.ports import Binding
+from kactors.programs.network.sockets import DONT_WAIT, PEEK, Socket, Sockets
+lazy from kactors.transport.streams.sim.ports import Binding
 
 _BYTES_MAX: Final = 65_507
 _BYTES_MAX_V6: Final = 65_527

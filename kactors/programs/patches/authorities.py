@@ -12,14 +12,12 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import wraps
 from tempfile import NamedTemporaryFile, gettempdir
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakKeyDictionary, WeakSet
 
 from kactors.programs.files.open_files import on_machine, read_bytes
 from kactors.programs.patches.replacing import Replacement, replacements_in
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 VALID: Final[set[bytes]] = set()
 """The contents of the bundles that have been loaded without an error."""

@@ -6,13 +6,11 @@ aiohttp uses aiodns whenever that is installed, so its programs have not chosen 
 import socket
 from collections.abc import Callable
 from types import ModuleType, SimpleNamespace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.programs.patches.replacing import for_all_code
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _ARES_ENOTFOUND: Final = 4
 _ARES_NI_NUMERICHOST: Final = 2

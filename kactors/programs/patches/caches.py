@@ -15,7 +15,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import filterfalse, pairwise
 from types import CodeType, FrameType, NoneType
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 from kactors.programs.imports import shared_state
@@ -23,11 +23,9 @@ from kactors.programs.imports.module_space import is_imported_afresh
 from kactors.programs.plain_code import running_imports
 from kactors.runtime.frames import is_users
 from kactors.runtime.sim import kernel
+lazy from kactors.runtime.sim import SimHost
 
-if TYPE_CHECKING:
-    from kactors.runtime.sim import SimHost
-
-_ABSENT: Final = object()
+_ABSENT = sentinel("_ABSENT")
 _KNOWN_MAX: Final = 10_000
 _CALLERS: Final = 5
 _FILLERS: Final = bytes([dis.opmap["CACHE"], dis.EXTENDED_ARG])

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from inspect import unwrap
 from types import FunctionType, ModuleType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakKeyDictionary, WeakSet
 
 from kactors.programs.current import current
@@ -15,10 +15,7 @@ from kactors.programs.patches.caches import note_callers, shared_import
 from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.replacing import Replacement, for_all_code, replacements_in
 from kactors.runtime.random import stream
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
-
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _random_module: Any = random
 

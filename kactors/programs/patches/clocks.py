@@ -15,7 +15,7 @@ from contextlib import suppress
 from datetime import UTC, date, datetime, tzinfo
 from functools import partial, wraps
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.evidence.notice import Notice
 from kactors.programs.patches.caches import note_callers
@@ -32,9 +32,7 @@ from kactors.programs.plain_code import PlainCode
 from kactors.programs.processes.clock import latest_ns, read_ns
 from kactors.runtime.clock import NANOSECONDS
 from kactors.system.platforms import IS_LINUX
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _WALL_CLOCKS: Final = (0, 5, 8, 11) if IS_LINUX else (time.CLOCK_REALTIME,)
 """``CLOCK_REALTIME``, its coarse and alarm forms, which Python does not name, and ``CLOCK_TAI``."""

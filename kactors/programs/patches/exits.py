@@ -14,16 +14,14 @@ from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Callable, Iterator
 from functools import partial, wraps
 from operator import index
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.current import current
 from kactors.programs.files.open_files import ending
 from kactors.programs.files.surviving_files import note_open
 from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
 from kactors.programs.processes.interpreter import Phase
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _OF_THE_INTERPRETER: Final = ("concurrent.futures.process", "multiprocessing.util")
 """Modules that all processes share, and that the exit functions of their import make unusable."""

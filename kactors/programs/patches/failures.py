@@ -6,15 +6,13 @@ from collections.abc import Callable, Iterator
 from concurrent import futures
 from functools import wraps
 from socketserver import BaseServer
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.patches.in_place import allow_changes
 from kactors.programs.patches.replacing import Replacement, replacements_in
 from kactors.programs.processes.background_errors import NETWORK_ERRORS
 from kactors.runtime.frames import calling
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _fail_future: Final = asyncio.Future.set_exception
 _fail_job: Final = futures.Future.set_exception

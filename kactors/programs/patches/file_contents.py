@@ -11,16 +11,14 @@ import stat
 import weakref
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.current import current
 from kactors.programs.files.host_files import HostFiles, named, os_error
 from kactors.programs.files.open_files import on_machine
 from kactors.programs.patches.file_calls import Call
 from kactors.storage.disk_faults import DiskOperation
-
-if TYPE_CHECKING:
-    from kactors.storage.medium import Content
+lazy from kactors.storage.medium import Content
 
 _WRITING: Final = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
 _LOCK_POLL_SECONDS: Final = 0.01

@@ -6,7 +6,7 @@ import socket
 import ssl
 from collections.abc import Iterator
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakSet
 
 from kactors.programs.files.open_files import on_machine
@@ -14,9 +14,7 @@ from kactors.programs.network.resolver import addresses_of, name_at, name_info, 
 from kactors.programs.patches.caches import note_callers
 from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 knowing_number: Final[WeakSet[Any]] = WeakSet()
 """The processes that have called `os.getpid`."""

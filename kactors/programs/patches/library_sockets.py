@@ -14,15 +14,13 @@ import socket
 import sys
 from functools import partial
 from types import FrameType
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current
 from kactors.programs.errors import AS_EXECUTABLE, NotSimulated, or_as_executable
 from kactors.programs.patches import linking
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
+lazy from kactors.programs.processes.process import Process
 
 _FAILURES: Final = {
     **dict.fromkeys(("connect", "bind", "sendto", "sendmsg"), -1),

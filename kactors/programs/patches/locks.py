@@ -4,15 +4,13 @@ import _thread
 import queue
 import threading
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.current import current
 from kactors.programs.patches.replacing import Replacement
 from kactors.programs.processes import real_locks
 from kactors.programs.processes.real_locks import acquire_real
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _allocate: Final[Any] = threading._allocate_lock  # type: ignore[attr-defined]
 

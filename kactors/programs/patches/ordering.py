@@ -6,16 +6,14 @@ from asyncio import selector_events
 from collections.abc import Callable, Iterable, Iterator, MutableMapping
 from concurrent import futures
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakKeyDictionary, WeakSet
 
 from kactors.programs.current import current
 from kactors.programs.patches.importing import when_imported
 from kactors.programs.patches.in_place import allow_changes
 from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _as_completed, _all_tasks = asyncio.as_completed, asyncio.all_tasks
 _note_generator: Final[Any] = vars(asyncio.BaseEventLoop)["_asyncgen_firstiter_hook"]

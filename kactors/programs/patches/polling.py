@@ -5,15 +5,13 @@ import selectors
 import socket
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import Any, Final, Self
 
 from kactors.programs.current import current
 from kactors.programs.network.channels import POLLERS
 from kactors.programs.network.sockets import READABLE, WRITABLE, Descriptor, Socket
 from kactors.programs.patches.replacing import Replacement, replacements_in
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _ALWAYS: Final = select.POLLERR | select.POLLHUP
 _USUAL: Final = select.POLLIN | select.POLLPRI | select.POLLOUT

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.programs.patches.c_ares import simulate_channels
@@ -31,10 +31,8 @@ from kactors.programs.patches.replacing import (
 )
 from kactors.programs.patches.trio_runs import simulate_trio
 from kactors.programs.plain_code import NEEDS_LOOP
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
-
+lazy from kactors.programs.grpcio.replacements import install
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _NO_RECVMSG: Final = "ancillary data is not simulated: use `recv` or `recvfrom`"
 _THREADS: Final = "a real thread would run outside of the simulated world: use `threading.Thread`"
@@ -165,8 +163,6 @@ def _replace_core_of_grpcio(module: ModuleType) -> None:
     if not hasattr(module, "_cython"):  # it is a user's module of that name
         return
     try:
-        from kactors.programs.grpcio.replacements import install
-
         install()
     except (AttributeError, ImportError) as error:
         problem = f"its core has another interface ({error})"

@@ -85,7 +85,8 @@ def install_basics() -> None:
         return
     with without_mocks():
         preload()
-        from kactors.programs.patches import chance, clocks, refusals, sqlite
+        # Not lazy: these keep the original functions, so they load before any is replaced.
+        from kactors.programs.patches import chance, clocks, refusals, sqlite  # noqa: PLC0415
 
         for part in (clocks, chance, refusals):
             _basics.extend(part.replacements())
@@ -107,7 +108,7 @@ def install() -> None:
 
 @without_mocks()
 def _install_others() -> None:
-    from kactors.programs.patches import (
+    from kactors.programs.patches import (  # noqa: PLC0415 - as in `install_basics`
         authorities,
         chance,
         exits,

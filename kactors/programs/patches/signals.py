@@ -10,16 +10,14 @@ import os
 import signal
 from collections.abc import Iterable, Iterator
 from operator import index
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.programs.patches.exits import unless_killed
 from kactors.programs.patches.identity import knowing_number
 from kactors.programs.patches.replacing import Replacement, replacements_in
 from kactors.programs.processes.signals import LoopDescriptor
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _VALID: Final = frozenset(map(int, signal.valid_signals()))
 _CATCHABLE: Final = _VALID - {signal.SIGKILL, signal.SIGSTOP}

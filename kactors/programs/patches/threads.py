@@ -7,7 +7,7 @@ import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import Context, copy_context
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from greenlet import GreenletExit
 
@@ -17,9 +17,7 @@ from kactors.programs.patches.locks import is_real_queue
 from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
 from kactors.programs.processes.interpreter import Phase
 from kactors.runtime.sim.watchdog import Interrupter
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _CORES: Final = 4
 

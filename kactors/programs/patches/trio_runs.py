@@ -8,16 +8,14 @@ process sees only the steps of asyncio.
 import socket
 import sys
 from types import FunctionType, ModuleType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakSet
 
 from kactors.programs.errors import NotSimulated, or_as_executable
 from kactors.programs.patches.replacing import for_programs, replace
 from kactors.system.platforms import IS_LINUX
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.process import Process
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _with_trio: Final["WeakSet[Process]"] = WeakSet()
 _with_locals: Final["WeakSet[Process]"] = WeakSet()

@@ -18,15 +18,13 @@ import weakref
 from collections.abc import Callable
 from concurrent import futures
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from greenlet import GreenletExit
 
 from kactors.programs.current import current, outside_of_programs
 from kactors.runtime.sim.unhandled import Origin, Unread, assertion_in
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
+lazy from kactors.programs.processes.process import Process
 
 NETWORK_ERRORS: Final = (ConnectionError, TimeoutError, EOFError)
 """Exceptions with which code ends whenever the network fails."""

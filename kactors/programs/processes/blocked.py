@@ -72,10 +72,10 @@ _WATCH: Final = _Watch()
 def watch() -> None:
     """Start the thread, if this is the main thread and it is not running."""
     if not _WATCH.running:
-        _start_watching()
+        with on_machine():  # during a kill, its calls would count as a finalizer's, and be ignored
+            _start_watching()
 
 
-@on_machine()  # during a kill, these calls would be taken for those of a finalizer, and ignored
 def _start_watching() -> None:
     try:
         signal.signal(_SIGNAL, _interrupt)

@@ -11,12 +11,10 @@ measures less than was asked for, and equal waits end in the order in which they
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.programs.plain_code import running_imports
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim import SimHost
+lazy from kactors.runtime.sim import SimHost
 
 _READING_NS: Final = 1_000
 """The resolution of `datetime`, and more than the rounding errors of `time.time`."""

@@ -19,7 +19,7 @@ from importlib import _bootstrap
 from inspect import isfunction
 from queue import Empty
 from types import GeneratorType, ModuleType, NoneType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from greenlet import GreenletExit
 
@@ -30,9 +30,7 @@ from kactors.programs.processes.output import flush_wrappers
 from kactors.runtime.frames import calling
 from kactors.runtime.mocks import real
 from kactors.runtime.sim.unhandled import report_of
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.thread import ProgramThread
 
 ExitFunction = tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
 """A function with its arguments."""

@@ -26,7 +26,7 @@ import sys
 from collections.abc import Sequence
 from functools import lru_cache
 from types import CodeType, FrameType
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final
 
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current
@@ -34,12 +34,8 @@ from kactors.programs.processes import real_locks
 from kactors.programs.processes.blocked import watch
 from kactors.runtime.frames import calling, is_users_module
 from kactors.runtime.sim.watchdog import Interrupter
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
-    from kactors.programs.processes.thread import ProgramThread
-
-T = TypeVar("T")
+lazy from kactors.programs.processes.process import Process
+lazy from kactors.programs.processes.thread import ProgramThread
 
 LIKELY_SUBJECTS: Final[set[str]] = set()
 """Installed packages that seem to be under test, although threads do not switch within them."""
@@ -244,7 +240,7 @@ class Preemption:
         self._drawn_ns = now_ns
         return self._kernel.timing.number(now_ns, self._salt + self._draws, "thread")
 
-    def _choose(self, options: Sequence[T]) -> T:
+    def _choose[T](self, options: Sequence[T]) -> T:
         return options[int(self._draw() * len(options))]
 
     # -- the task's side -----------------------------------------------------------------

@@ -11,7 +11,7 @@ import warnings
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, NoReturn, Protocol
+from typing import Any, NoReturn, Protocol
 from weakref import WeakKeyDictionary
 
 from kactors.programs.current import current
@@ -30,11 +30,9 @@ from kactors.programs.processes.signals import Signals
 from kactors.programs.processes.thread import ProgramThread
 from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.output import Output
-    from kactors.runtime.sim import SimHost
-    from kactors.transport.streams.sim.tcp_stack import TcpStack
+lazy from kactors.programs.processes.output import Output
+lazy from kactors.runtime.sim import SimHost
+lazy from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 
 class ProcessObserver(Protocol):

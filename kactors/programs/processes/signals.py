@@ -12,16 +12,14 @@ import signal
 import sys
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.processes.clock import latest_ns
 from kactors.runtime import Waiter, waiter
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import calling
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.programs.processes.process import Process
+lazy from kactors.programs.processes.thread import ProgramThread
 
 _HARMLESS: Final = frozenset({signal.SIGCHLD, signal.SIGCONT, signal.SIGURG, signal.SIGWINCH})
 """Signals that do nothing unless they are handled."""

@@ -34,7 +34,7 @@ import signal
 import sys
 from collections.abc import Callable, Iterator
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeGuard
+from typing import Any, Final, NoReturn, TypeGuard
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
@@ -45,10 +45,8 @@ from kactors.runtime import Waiter, sleep, waiter
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, calling, is_from_below_python, raising_module
 from kactors.runtime.sim.watchdog import Interrupter
-
-if TYPE_CHECKING:
-    from kactors.programs.patches.locks import ProgramLock
-    from kactors.programs.processes.process import Process
+lazy from kactors.programs.patches.locks import ProgramLock
+lazy from kactors.programs.processes.process import Process
 
 _NO_HOOKS: Any = (None, None)
 _NO_SIGNALS: Final[frozenset[int]] = frozenset()

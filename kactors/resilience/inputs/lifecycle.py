@@ -48,7 +48,7 @@ from kactors.scenario.script.hooks import (
 ROLLOUT: Final = "rollout"
 UPGRADE: Final = "helm-upgrade"
 ROLLBACK: Final = "helm-rollback"
-_ABSENT: Final = object()
+_ABSENT = sentinel("_ABSENT")
 #: The warnings about the references of Flux that are mistakes if a change brings them.
 _REMEDIES: Final = {
     "source-not-found": "add it to the cluster, or correct the reference",

@@ -15,6 +15,8 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
 from kactors.scenario.manifest_files import Origin, Source, chart_at, read_source, texts_in
 from kactors.scenario.manifest_rendering import ChartOptions
+lazy from kactors.resilience.inputs.gitops.repository import Repository
+lazy from kactors.resilience.inputs.gitops.selection import read_application
 
 #: The API groups of the kinds that stand for other manifests.
 APPLICATION_GROUPS: Final = {
@@ -113,8 +115,6 @@ def read_release(
         may_be_root = path.is_dir() and not chart_at(path) and not is_kustomization(path)
         if not may_be_root and not any(text in str(problem) for text in _AVOIDABLE):
             raise
-    from kactors.resilience.inputs.gitops.selection import read_application
-
     return read_application(path, options, choice, charts, scratch())
 
 
@@ -130,8 +130,6 @@ def _needs_gitops(path: Path, source: Source, choice: str) -> bool:
         return True
     if not any("${" in text for text in texts_in(list(objects))):
         return False
-    from kactors.resilience.inputs.gitops.repository import Repository
-
     # Variables may be Flux's, but outside a checkout they do not justify a search of all files.
     repository = Repository(path)
     return repository.has_git and bool(repository.applications("Kustomization"))

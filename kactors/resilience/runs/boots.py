@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from contextlib import ExitStack
-from typing import TypeVar
 
 from kactors.forks.forked_process import Death, Progress, in_copy_with_progress
 from kactors.resilience.runs.shortcuts import allows_shortcuts
@@ -10,8 +9,6 @@ from kactors.scenario.runner.convergence import unready
 from kactors.scenario.runner.run import Options, prepare
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
-
-T = TypeVar("T")
 
 
 class Boots:
@@ -27,7 +24,7 @@ class Boots:
         self._kept = None
         self._open.close()
 
-    def use(
+    def use[T](
         self,
         scenario: Scenario,
         seed: int,

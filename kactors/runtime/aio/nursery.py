@@ -15,7 +15,7 @@ from asyncio import CancelledError
 from collections.abc import Callable
 from contextvars import copy_context
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from kactors.runtime.aio.scope import AsyncioCancelScope
 from kactors.runtime.aio.task import MESSAGE, UNINTERRUPTIBLE, TaskState, stray_cancellation
@@ -23,11 +23,7 @@ from kactors.runtime.contexts import context_for_child
 from kactors.runtime.errors import raise_as_it_was
 from kactors.runtime.frames import where
 from kactors.runtime.interface import AsyncFunction, name_of
-
-if TYPE_CHECKING:
-    from kactors.runtime.aio.runtime import AsyncioRuntime
-
-T = TypeVar("T")
+lazy from kactors.runtime.aio.runtime import AsyncioRuntime
 
 _GROUP_MESSAGE: Final = "exceptions from a nursery"
 
@@ -159,7 +155,7 @@ class AsyncioNursery:
         if state.scope.cancelled:
             state.follow_scope()
 
-    def call(self, function: Callable[..., T], *args: Any) -> T:
+    def call[T](self, function: Callable[..., T], *args: Any) -> T:
         """Call a function in a copy of the nursery's context; deadlines are the calling task's."""
         return self._home.copy().run(self._runtime.call, function, *args)
 

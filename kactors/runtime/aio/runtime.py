@@ -9,7 +9,7 @@ from asyncio import CancelledError, current_task
 from collections.abc import Callable, Coroutine
 from contextvars import Context
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any
 
 from kactors.runtime.aio.nursery import AsyncioNursery
 from kactors.runtime.aio.scope import AsyncioCancelScope
@@ -22,11 +22,7 @@ from kactors.runtime.errors import NoRuntimeError, StrayCancellationError
 from kactors.runtime.host import Host
 from kactors.runtime.host_state import LIVE_HOST
 from kactors.runtime.interface import Nursery
-
-if TYPE_CHECKING:
-    from kactors.runtime.live.host import LiveHost
-
-T = TypeVar("T")
+lazy from kactors.runtime.live.host import LiveHost
 
 
 class AsyncioRuntime:
@@ -102,7 +98,7 @@ class AsyncioRuntime:
         """Create a task; not with the loop's factory, which might start it at once."""
         return asyncio.Task(coroutine, loop=self.loop, name=name, context=context)
 
-    def call(self, function: Callable[..., T], *args: Any) -> T:
+    def call[T](self, function: Callable[..., T], *args: Any) -> T:
         """Call a plain function as the loop would; the caller need not run on the loop."""
         try:
             return function(*args)

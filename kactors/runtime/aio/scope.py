@@ -10,14 +10,12 @@ import asyncio
 import math
 from asyncio import CancelledError
 from types import TracebackType
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 from kactors.runtime.aio.task import MESSAGE, TaskState
 from kactors.runtime.errors import raise_as_it_was, require_not_nan
-
-if TYPE_CHECKING:
-    from kactors.runtime.aio.runtime import AsyncioRuntime
-    from kactors.runtime.aio.timers import Timer
+lazy from kactors.runtime.aio.runtime import AsyncioRuntime
+lazy from kactors.runtime.aio.timers import Timer
 
 
 class AsyncioCancelScope:

@@ -30,12 +30,10 @@ from __future__ import annotations
 import asyncio
 from asyncio import CancelledError
 from contextvars import Context
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from kactors.runtime.errors import StrayCancellationError
-
-if TYPE_CHECKING:
-    from kactors.runtime.aio.scope import AsyncioCancelScope
+lazy from kactors.runtime.aio.scope import AsyncioCancelScope
 
 REPEAT_SECONDS: Final = 5.0
 """The time for which a cancelled task may await asyncio libraries until it is cancelled again."""

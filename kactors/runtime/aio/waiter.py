@@ -6,16 +6,15 @@ import asyncio
 import math
 from asyncio import CancelledError
 from collections.abc import Coroutine
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from kactors.runtime.aio.runtime import AsyncioRuntime
-    from kactors.runtime.aio.timers import Timer
-    from kactors.runtime.live.host import LiveHost
+lazy from kactors.runtime.aio.runtime import AsyncioRuntime
+lazy from kactors.runtime.aio.timers import Timer
+lazy from kactors.runtime.live.host import LiveHost
 
-_NOTHING = object()
-_GIVEN_UP = object()
-_LATE = object()
+_NOTHING = sentinel("_NOTHING")
+_GIVEN_UP = sentinel("_GIVEN_UP")
+_LATE = sentinel("_LATE")
 
 
 class _UncancellableFuture(asyncio.Future[None]):
@@ -106,7 +105,7 @@ class AsyncioWaiter:
             try:
                 await self._future
             except CancelledError as native:
-                value = self._value
+                value: object = self._value
                 if value is _NOTHING or value is _GIVEN_UP or (value is _LATE and not defers):
                     self._value = _GIVEN_UP
                     raise

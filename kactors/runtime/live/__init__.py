@@ -4,18 +4,11 @@ Only modules of this package, and the few live-only ones of other packages, may 
 program on asyncio never loads it.
 """
 
-from typing import TYPE_CHECKING
-
-from kactors.interpreter.exports import export_on_demand
 from kactors.runtime.live.clock import LiveClock as LiveClock
 from kactors.runtime.live.host import LiveHost as LiveHost
 from kactors.runtime.live.host import LiveTask as LiveTask
 from kactors.runtime.live.world import LiveHostGroup as LiveHostGroup
 from kactors.runtime.live.world import run as run
-
-if TYPE_CHECKING:
-    from kactors.runtime.live.guest import GuestRun as GuestRun
-    from kactors.runtime.live.guest import start_guest_run as start_guest_run
-    from kactors.runtime.live.runtime import LiveRuntime as LiveRuntime
-else:
-    export_on_demand(__name__)
+lazy from kactors.runtime.live.guest import GuestRun as GuestRun
+lazy from kactors.runtime.live.guest import start_guest_run as start_guest_run
+lazy from kactors.runtime.live.runtime import LiveRuntime as LiveRuntime

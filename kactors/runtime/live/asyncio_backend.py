@@ -9,15 +9,13 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from contextvars import copy_context
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kactors.runtime.aio.nursery import AsyncioNursery
 from kactors.runtime.aio.runtime import AsyncioRuntime
 from kactors.runtime.aio.scope import AsyncioCancelScope
 from kactors.runtime.aio.waiter import AsyncioWaiter
 from kactors.runtime.live.backend import require_host_name
-
-T = TypeVar("T")
 
 _THREADS_MAX: Final = 40
 _NEXT_ADDRESS_SECONDS: Final = 0.25
@@ -157,7 +155,7 @@ class AsyncioBackend:
         """Return a new waiter."""
         return AsyncioWaiter(self._machine)
 
-    async def run_in_thread(self, function: Callable[[], T]) -> T:
+    async def run_in_thread[T](self, function: Callable[[], T]) -> T:
         """Call a blocking function in a thread."""
         state = self._machine.state()
         state.check()

@@ -12,12 +12,12 @@ import sys
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
 from functools import cache
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from kactors.runtime.errors import NoRuntimeError
 from kactors.runtime.interface import CancelScope, Runtime, Waiter
-
-T = TypeVar("T")
+lazy from kactors.runtime.live.asyncio_backend import backend_of
+lazy from kactors.runtime.live.trio_backend import TrioBackend
 
 
 class SocketWatch(Protocol):
@@ -83,7 +83,7 @@ class Backend(Protocol):
         """Return a new waiter."""
         ...
 
-    async def run_in_thread(self, function: Callable[[], T]) -> T:
+    async def run_in_thread[T](self, function: Callable[[], T]) -> T:
         """Call a blocking function in a thread; once that has begun, wait even if cancelled."""
         ...
 
@@ -139,16 +139,12 @@ def current_backend() -> Backend:
 @cache
 def trio_backend() -> Backend:
     """Return the backend of all trio runs."""
-    from kactors.runtime.live.trio_backend import TrioBackend
-
     return TrioBackend()
 
 
 @cache
 def _asyncio_backends() -> Callable[[asyncio.AbstractEventLoop], Backend]:
     """Import the implementation for asyncio, which itself depends on this module."""
-    from kactors.runtime.live.asyncio_backend import backend_of
-
     return backend_of
 
 

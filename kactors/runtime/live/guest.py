@@ -6,7 +6,7 @@ asyncio loop (`trio.lowlevel.start_guest_run`). Other programs open a `LiveWorld
 
 import asyncio
 from collections.abc import Awaitable, Callable, Generator
-from typing import Any, Protocol, TypeVar, TypeVarTuple
+from typing import Any, Protocol
 
 import trio  # noqa: TID251 - live-only module
 
@@ -16,9 +16,6 @@ from kactors.runtime.interface import AsyncFunction, current, name_of
 from kactors.runtime.live.asyncio_backend import backend_of
 from kactors.runtime.live.host import LiveHost
 from kactors.runtime.live.world import IN_USE, run_on_first_host
-
-ResultT = TypeVar("ResultT")
-ArgsT = TypeVarTuple("ArgsT")
 
 GUEST_LOOP = trio.lowlevel.RunVar["asyncio.AbstractEventLoop | None"]("GUEST_LOOP", None)
 """Within a guest run, the asyncio loop that trio is a guest of."""
@@ -85,7 +82,7 @@ class GuestRun:
         """Cancel the main task, which ends the world."""
         self._scope.cancel()
 
-    async def call(
+    async def call[*ArgsT, ResultT](
         self, async_fn: Callable[[*ArgsT], Awaitable[ResultT]], *args: *ArgsT
     ) -> ResultT:
         """Run ``async_fn(*args)`` on the world's first host, from asyncio; return its result.

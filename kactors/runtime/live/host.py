@@ -3,20 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from weakref import WeakSet
 
 from kactors.runtime.contexts import OWNER
 from kactors.runtime.host_state import LIVE_HOST, HostState
-from kactors.runtime.interface import name_of
+from kactors.runtime.interface import AsyncFunction, CancelScope, name_of
 from kactors.runtime.live.backend import Flag, ParkingLot, current_backend
 from kactors.runtime.live.clock import LiveClock
-
-if TYPE_CHECKING:
-    from kactors.runtime.disk import Disk
-    from kactors.runtime.interface import AsyncFunction, CancelScope
-    from kactors.runtime.live.world import LiveHostGroup
-
+lazy from kactors.runtime.disk import Disk
+lazy from kactors.runtime.live.world import LiveHostGroup
 
 HOST = LIVE_HOST
 

@@ -4,7 +4,7 @@ import itertools
 from collections.abc import Callable
 from contextvars import ContextVar, copy_context
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import trio  # noqa: TID251 - live-only module
 
@@ -13,8 +13,6 @@ from kactors.runtime.frames import where
 from kactors.runtime.interface import AsyncFunction
 from kactors.runtime.live.host import HOST, until_resumed
 from kactors.runtime.live.scope import LiveCancelScope
-
-T = TypeVar("T")
 
 BIRTH: ContextVar[int] = ContextVar("BIRTH", default=0)
 """Numbers the tasks in the order in which they were started."""
@@ -64,7 +62,7 @@ class LiveNursery:
         """
         return await until_resumed(self._nursery.start(async_fn, *args, name=name))
 
-    def call(self, function: Callable[..., T], *args: Any) -> T:
+    def call[T](self, function: Callable[..., T], *args: Any) -> T:
         """Call a function in a copy of the nursery's context.
 
         Deadlines are those of the calling task, because trio provides no others.

@@ -15,9 +15,10 @@ from kactors.runtime.live.clock import LiveClock
 from kactors.runtime.live.host import HOST, LiveHost, until_resumed
 from kactors.runtime.live.nursery import LiveNursery
 from kactors.runtime.live.scope import LiveCancelScope
+lazy from kactors.runtime.live.world import IN_USE
 
-_NOTHING = object()
-_GIVEN_UP = object()
+_NOTHING = sentinel("_NOTHING")
+_GIVEN_UP = sentinel("_GIVEN_UP")
 
 
 class LiveWaiter:
@@ -101,14 +102,10 @@ class LiveRuntime:
 
     def acquire(self) -> None:
         """Become a current runtime, as when a live world is entered on trio."""
-        from kactors.runtime.live.world import IN_USE
-
         IN_USE.add(trio_backend())
 
     def release(self) -> None:
         """Undo one call of `acquire`."""
-        from kactors.runtime.live.world import IN_USE
-
         IN_USE.remove(trio_backend())
 
     def call(self, function: Callable[..., Any], *args: Any) -> Any:
@@ -208,7 +205,7 @@ class LiveRuntime:
         return trio.Cancelled
 
 
-RUNTIME = LiveRuntime()
+RUNTIME: LiveRuntime = LiveRuntime()
 
 
 def _skewed_clock() -> LiveClock | None:

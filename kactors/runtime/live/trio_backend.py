@@ -5,15 +5,13 @@ import socket
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, suppress
 from contextvars import copy_context
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import trio  # noqa: TID251 - live-only module
 
 from kactors.runtime.contexts import context_for_child
 from kactors.runtime.live.backend import require_host_name
 from kactors.runtime.live.runtime import RUNTIME, LiveWaiter
-
-T = TypeVar("T")
 
 
 class _MachineNursery:
@@ -126,7 +124,7 @@ class TrioBackend:
         """Return a new waiter."""
         return _MachineWaiter()
 
-    async def run_in_thread(self, function: Callable[[], T]) -> T:
+    async def run_in_thread[T](self, function: Callable[[], T]) -> T:
         """Call a blocking function in a thread."""
         return await trio.to_thread.run_sync(function)
 

@@ -7,21 +7,18 @@ import secrets  # noqa: TID251 - live-only module: the seed comes from the machi
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import Any, Final, Self
 
-from kactors.runtime.disk import NoDisk
+lazy import trio  # noqa: TID251 - live-only module
+
+from kactors.runtime.disk import Disk, NoDisk
 from kactors.runtime.errors import raise_as_it_was
-from kactors.runtime.interface import Runtime, RuntimeChoice, current
+from kactors.runtime.interface import AsyncFunction, Runtime, RuntimeChoice, current
 from kactors.runtime.live.asyncio_backend import AsyncioBackend
 from kactors.runtime.live.backend import Backend, current_backend
 from kactors.runtime.live.clock import LiveClock
 from kactors.runtime.live.host import LiveHost
-
-if TYPE_CHECKING:
-    import trio  # noqa: TID251 - live-only module
-
-    from kactors.runtime.disk import Disk
-    from kactors.runtime.interface import AsyncFunction
+lazy from kactors.runtime.live.guest import GUEST_LOOP
 
 
 class _BackendsInUse:
@@ -100,8 +97,6 @@ class LiveHostGroup:
     async def __aenter__(self) -> Self:
         self.backend = current_backend()
         if not isinstance(self.backend, AsyncioBackend):
-            from kactors.runtime.live.guest import GUEST_LOOP
-
             self.guest_loop = GUEST_LOOP.get()
         self._manager = self.backend.open_nursery()
         self.nursery = await self._manager.__aenter__()
@@ -148,8 +143,6 @@ def run[*ArgsT, ResultT](
     Raises:
         BaseException: the exception of ``async_fn`` or of another root task.
     """
-    import trio  # noqa: TID251 - live-only module
-
     result: ResultT = trio.run(run_on_first_host, async_fn, args, host, disk, seed, clock=clock)
     return result
 

@@ -18,16 +18,14 @@ from __future__ import annotations
 
 import math
 from types import TracebackType
-from typing import TYPE_CHECKING, Final, Self
+from typing import Final, Self
 
 from kactors.runtime.clock import NANOSECONDS, first_ns_at
 from kactors.runtime.errors import raise_as_it_was, require_not_nan
 from kactors.runtime.sim.errors import Cancelled, SimulationError
 from kactors.runtime.sim.task import Entry, Task
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim.host import SimHost
-    from kactors.runtime.sim.kernel import Kernel
+lazy from kactors.runtime.sim.host import SimHost
+lazy from kactors.runtime.sim.kernel import Kernel
 
 NEVER: Final = 1 << 62
 """An instant that is not reached: 146 years, in nanoseconds."""

@@ -10,16 +10,14 @@ but these belong to the crashed host.
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kactors.runtime.interface import current
 from kactors.runtime.sim.cancel import CrashedScope
 from kactors.runtime.sim.errors import Cancelled
 from kactors.runtime.sim.task import Task
 from kactors.runtime.sim.watchdog import StepTooLong
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim.kernel import Kernel
+lazy from kactors.runtime.sim.kernel import Kernel
 
 CLOSINGS_MAX = 100
 """The maximum number of attempts to close a coroutine that awaits foreign objects meanwhile."""

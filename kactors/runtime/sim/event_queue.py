@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from heapq import heapify, heappop, heappush
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.runtime.random import derive_seed
 from kactors.runtime.sim.cancel import NEVER, SimCancelScope
@@ -26,9 +26,7 @@ from kactors.runtime.sim.task import (
     Task,
 )
 from kactors.runtime.sim.timing import TOGETHER_NS, Timing, TimingName
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim.host import SimHost
+lazy from kactors.runtime.sim.host import SimHost
 
 COMPACT_FROM: Final = 1_000
 """The number of cancelled events at which the queue is cleared of them."""

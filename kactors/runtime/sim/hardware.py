@@ -27,18 +27,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from heapq import heapify, heappop, heappush
 from math import ceil, inf
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kactors.interpreter import classes
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.hardware import UNLIMITED_PROCESS, Hardware, Process
-from kactors.runtime.interface import current
-from kactors.runtime.sim.task import CALLBACK, TRUE_NS
-
-if TYPE_CHECKING:
-    from kactors.runtime.interface import Waiter
-    from kactors.runtime.sim.host import SimHost
-    from kactors.runtime.sim.task import Entry
+from kactors.runtime.interface import Waiter, current
+from kactors.runtime.sim.task import CALLBACK, TRUE_NS, Entry
+lazy from kactors.runtime.sim.host import SimHost
 
 #: Minimum duration of work for which callers wait, in seconds.
 NOTICEABLE_S: Final = 0.01

@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from zlib import crc32
 
 from kactors.evidence.notice import Notice
 from kactors.runtime.clock import NANOSECONDS, Clock
 from kactors.runtime.host_state import Hook, HostState
-from kactors.runtime.interface import current, name_of
+from kactors.runtime.interface import AsyncFunction, current, name_of
 from kactors.runtime.random import derive_seed
 from kactors.runtime.sim.cancel import SimCancelScope
 from kactors.runtime.sim.coroutine_cleanup import clean_up, kill
 from kactors.runtime.sim.task import Task
-
-if TYPE_CHECKING:
-    from kactors.runtime.disk import Disk
-    from kactors.runtime.interface import AsyncFunction
-    from kactors.runtime.sim.kernel import Kernel
+lazy from kactors.runtime.disk import Disk
+lazy from kactors.runtime.sim.kernel import Kernel
 
 MASK_31: Final = (1 << 31) - 1
 TIE_STREAMS_MAX: Final = 10_000

@@ -37,7 +37,8 @@ from collections.abc import Awaitable, Callable, Generator
 from functools import partial
 from heapq import heappop, heappush
 from math import floor
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import asyncio
 
 from kactors.interpreter.garbage import rare_collections
 from kactors.runtime.batch import Batch
@@ -56,9 +57,7 @@ from kactors.runtime.sim.unhandled import UnhandledErrors
 from kactors.runtime.sim.user_tasks import USER_HOST, UserNursery
 from kactors.runtime.sim.waiter import SimWaiter
 from kactors.runtime.sim.watchdog import watchdog
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim.host import SimHost
+lazy from kactors.runtime.sim.host import SimHost
 
 
 class _Halt(BaseException):
@@ -564,8 +563,6 @@ def _sleep_in_program(seconds: float) -> Generator[Any]:
 
     That loop would take the kernel's bare ``yield`` for ``sleep(0)``, and let no time pass.
     """
-    import asyncio  # slow, and only programs need it
-
     if not seconds >= 0.0:
         raise ValueError(f"a sleep takes a number of seconds from 0 on, not {seconds!r}")
     yield from asyncio.sleep(seconds).__await__()

@@ -4,21 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Protocol, Self, TypeVar
+from typing import Any, Final, Protocol, Self
 
 from kactors.runtime.errors import raise_as_it_was
-from kactors.runtime.interface import current, name_of
+from kactors.runtime.interface import AsyncFunction, current, name_of
 from kactors.runtime.sim.cancel import SimCancelScope
 from kactors.runtime.sim.errors import SimulationError
 from kactors.runtime.sim.task import Task
 from kactors.runtime.sim.watchdog import StepTooLong
-
-if TYPE_CHECKING:
-    from kactors.runtime.interface import AsyncFunction
-    from kactors.runtime.sim.host import SimHost
-    from kactors.runtime.sim.kernel import Kernel
-
-T = TypeVar("T")
+lazy from kactors.runtime.sim.host import SimHost
+lazy from kactors.runtime.sim.kernel import Kernel
 
 RUN_ENDS: Final = (KeyboardInterrupt, SystemExit, SimulationError, StepTooLong)
 """Errors that end the whole run as they are: no nursery waits for others, or groups them."""
@@ -129,7 +124,7 @@ class SimNursery:
             raise RuntimeError(f"{name} cannot start: its nursery is not open; start it in another")
         return self._kernel.spawn(coroutine, name, host, self.cancel_scope, self)
 
-    def call(self, function: Callable[..., T], *args: Any) -> T:
+    def call[T](self, function: Callable[..., T], *args: Any) -> T:
         """Call a function in the context of the task that has opened the nursery."""
         kernel = self._kernel
         running = kernel.task

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kactors.runtime.frames import where
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim.cancel import SimCancelScope
-    from kactors.runtime.sim.host import SimHost
-    from kactors.runtime.sim.nursery import Owner
+lazy from kactors.runtime.sim.cancel import SimCancelScope
+lazy from kactors.runtime.sim.host import SimHost
+lazy from kactors.runtime.sim.nursery import Owner
 
 Entry = list[Any]
 """An event in the kernel's heap: ``[true_ns, tie, sequence, callback, argument]``.

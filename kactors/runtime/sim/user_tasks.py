@@ -8,18 +8,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextvars import Context, ContextVar, copy_context
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from kactors.runtime.contexts import OWNER, Owner
 from kactors.runtime.interface import current
 from kactors.runtime.sim.nursery import SimNursery
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim.host import SimHost
-    from kactors.runtime.sim.kernel import Kernel
-    from kactors.runtime.sim.task import Task
-
-T = TypeVar("T")
+lazy from kactors.runtime.sim.host import SimHost
+lazy from kactors.runtime.sim.kernel import Kernel
+lazy from kactors.runtime.sim.task import Task
 
 USER_HOST: Final[ContextVar[SimHost | None]] = ContextVar("USER_HOST", default=None)
 """The simulated host on which the running code of a user runs."""
@@ -82,7 +78,7 @@ class UserNursery(SimNursery):
         context = copy_context() if OWNER.get() is self._owner else self._home.copy()
         return SimNursery._spawn(self, _in_context(context, coroutine), name)
 
-    def call(self, function: Callable[..., T], *args: Any) -> T:
+    def call[T](self, function: Callable[..., T], *args: Any) -> T:
         """Call a function with a copy of the context of the task that has opened the nursery."""
         # `SimNursery.call`, written out: this is called for every message.
         kernel = self._kernel

@@ -5,17 +5,15 @@ from __future__ import annotations
 import types
 from collections.abc import Generator
 from math import floor
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kactors.runtime.sim.cancel import NEVER_SECONDS
 from kactors.runtime.sim.errors import Cancelled, SimulationError
 from kactors.runtime.sim.task import Task
+lazy from kactors.runtime.sim.kernel import Kernel
 
-if TYPE_CHECKING:
-    from kactors.runtime.sim.kernel import Kernel
-
-_NOTHING = object()
-_GIVEN_UP = object()
+_NOTHING = sentinel("_NOTHING")
+_GIVEN_UP = sentinel("_GIVEN_UP")
 
 
 class SimWaiter:

@@ -12,13 +12,11 @@ import sys
 from collections.abc import Generator
 from contextlib import contextmanager
 from types import FrameType
-from typing import TYPE_CHECKING, Any, ClassVar, NoReturn
+from typing import Any, ClassVar, NoReturn
 
 from kactors.runtime.frames import calling, is_users, place
 from kactors.runtime.sim.errors import NeverAwaitsError
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim.kernel import Kernel
+lazy from kactors.runtime.sim.kernel import Kernel
 
 
 class StepTooLong(BaseException):

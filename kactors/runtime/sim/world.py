@@ -5,21 +5,17 @@ from __future__ import annotations
 import weakref
 from collections.abc import Awaitable, Callable, Iterator
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 from kactors.evidence.notice import Notice
 from kactors.runtime.clock import NANOSECONDS, Clock
-from kactors.runtime.disk import NoDisk
+from kactors.runtime.disk import Disk, NoDisk
 from kactors.runtime.frames import awaiting, is_users, place
 from kactors.runtime.sim.cancel import NEVER, NEVER_SECONDS, CrashedScope
 from kactors.runtime.sim.errors import DeadlockError, SimulationError
 from kactors.runtime.sim.host import SimHost
 from kactors.runtime.sim.kernel import Kernel
 from kactors.runtime.sim.task import Task
-
-if TYPE_CHECKING:
-    from kactors.runtime.disk import Disk
-
 
 EPOCH_NS = 1_767_225_600 * NANOSECONDS
 """The wall-clock time at the beginning of a run: 2026-01-01T00:00:00Z."""

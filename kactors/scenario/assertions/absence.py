@@ -6,12 +6,12 @@ from typing import Any
 import attrs
 
 from kactors.api.meta import is_being_deleted
-from kactors.controllers.controller_manager import ControllerManager
 from kactors.interpreter import classes
 from kactors.scenario.assertions.predicates import Predicate, stored
-from kactors.scenario.runner.view import View
-from kactors.scenario.why.objects import thing
-from kactors.scheduler.scheduler import Scheduler
+lazy from kactors.controllers.controller_manager import ControllerManager
+lazy from kactors.scenario.runner.view import View
+lazy from kactors.scenario.why.objects import thing
+lazy from kactors.scheduler.scheduler import Scheduler
 
 
 @classes.frozen(repr=False)

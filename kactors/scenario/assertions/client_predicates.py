@@ -18,11 +18,11 @@ from kactors.interpreter import classes
 from kactors.scenario.assertions.predicates import Predicate, Undecided, not_negative
 from kactors.scenario.clients import named_port_problem
 from kactors.scenario.runner.known_objects import did_you_mean
-from kactors.scenario.runner.view import View
-from kactors.scenario.why.calls import api_problem, explain_calls
 from kactors.scenario.why.explanation import Explanation
-from kactors.scenario.why.nodes import master_troubles
-from kactors.scenario.why.records import Records
+lazy from kactors.scenario.runner.view import View
+lazy from kactors.scenario.why.calls import api_problem, explain_calls
+lazy from kactors.scenario.why.nodes import master_troubles
+lazy from kactors.scenario.why.records import Records
 
 
 @classes.frozen(repr=False)

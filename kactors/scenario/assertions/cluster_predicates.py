@@ -19,7 +19,7 @@ from kactors.api.meta import (
     uid_of,
 )
 from kactors.api.objects import Object, field
-from kactors.cluster.components import CONTROLLER_MANAGER, SCHEDULER
+from kactors.cluster.addresses import CONTROLLER_MANAGER, SCHEDULER
 from kactors.interpreter import classes
 from kactors.scenario.assertions.predicates import (
     PodPredicate,
@@ -29,17 +29,17 @@ from kactors.scenario.assertions.predicates import (
     stored,
 )
 from kactors.scenario.runner.known_objects import WORKLOADS, did_you_mean
-from kactors.scenario.runner.view import View
-from kactors.scenario.why.containers import unreported_ends
 from kactors.scenario.why.explanation import Explanation
-from kactors.scenario.why.lives import pod_deletion
-from kactors.scenario.why.nodes import master_troubles, not_ready
-from kactors.scenario.why.objects import thing
-from kactors.scenario.why.pods import about_pods
-from kactors.scenario.why.records import Records, container_statuses
-from kactors.scenario.why.refusals import refusal_text
-from kactors.scenario.why.unready import states_of
-from kactors.scenario.why.workloads import explain_shortages, workload_named
+lazy from kactors.scenario.runner.view import View
+lazy from kactors.scenario.why.containers import unreported_ends
+lazy from kactors.scenario.why.lives import pod_deletion
+lazy from kactors.scenario.why.nodes import master_troubles, not_ready
+lazy from kactors.scenario.why.objects import thing
+lazy from kactors.scenario.why.pods import about_pods
+lazy from kactors.scenario.why.records import Records, container_statuses
+lazy from kactors.scenario.why.refusals import refusal_text
+lazy from kactors.scenario.why.unready import states_of
+lazy from kactors.scenario.why.workloads import explain_shortages, workload_named
 
 _ZONE: Final = "topology.kubernetes.io/zone"
 _LEADERLESS: Final = {

@@ -11,12 +11,12 @@ from kactors.interpreter import classes
 from kactors.scenario.assertions.predicates import PodPredicate
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.known_objects import did_you_mean
-from kactors.scenario.runner.logs import SourceLog
-from kactors.scenario.runner.view import View
-from kactors.scenario.why.containers import restarts, termination
 from kactors.scenario.why.explanation import Explanation
-from kactors.scenario.why.pods import about_pods
-from kactors.scenario.why.records import Records, container_statuses
+lazy from kactors.scenario.runner.logs import SourceLog
+lazy from kactors.scenario.runner.view import View
+lazy from kactors.scenario.why.containers import restarts, termination
+lazy from kactors.scenario.why.pods import about_pods
+lazy from kactors.scenario.why.records import Records, container_statuses
 
 _LINE_SHOWN = 200
 

@@ -8,7 +8,7 @@ from kactors.interpreter import classes
 from kactors.scenario.assertions.client_predicates import ApiClientPredicate
 from kactors.scenario.assertions.predicates import Predicate, Undecided
 from kactors.scenario.runner.known_objects import did_you_mean
-from kactors.scenario.runner.view import View
+lazy from kactors.scenario.runner.view import View
 
 
 @classes.frozen(repr=False)

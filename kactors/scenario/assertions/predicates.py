@@ -20,14 +20,14 @@ from kactors.api.objects import Object
 from kactors.faults.checks import as_call
 from kactors.interpreter import classes
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.runner.ground_truth import Name
 from kactors.scenario.runner.known_objects import did_you_mean
-from kactors.scenario.runner.view import View
 from kactors.scenario.why.explanation import Explanation
-from kactors.scenario.why.lives import PodLife, lives_in
-from kactors.scenario.why.objects import WORKLOAD_RESOURCES
-from kactors.scenario.why.records import Records
-from kactors.scenario.why.workloads import explain_shortages, workload_named, workloads_of
+lazy from kactors.scenario.runner.ground_truth import Name
+lazy from kactors.scenario.runner.view import View
+lazy from kactors.scenario.why.lives import PodLife, lives_in
+lazy from kactors.scenario.why.objects import WORKLOAD_RESOURCES
+lazy from kactors.scenario.why.records import Records
+lazy from kactors.scenario.why.workloads import explain_shortages, workload_named, workloads_of
 
 
 def not_negative(predicate: object, field: Any, value: Any) -> None:

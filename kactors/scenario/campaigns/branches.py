@@ -14,7 +14,7 @@ the same as without copies.
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
-from typing import Any, Protocol, Self, TypeVar
+from typing import Any, Protocol, Self
 
 import attrs
 
@@ -34,8 +34,6 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
 
 __all__ = ["BranchPoint", "Branches", "Moments"]
-
-T = TypeVar("T")
 
 
 class Moments(Protocol):
@@ -84,7 +82,7 @@ class Branches:
     def __exit__(self, *exception: object) -> None:
         self._open.close()
 
-    def run(
+    def run[T](
         self,
         scenario: Scenario,
         seed: int,
@@ -175,7 +173,7 @@ class Branches:
         while len(self.places) > self._copies_max:
             self.end(self.places[0])
 
-    def _go_on(
+    def _go_on[T](
         self,
         environment: RunEnvironment,
         scenario: Scenario,

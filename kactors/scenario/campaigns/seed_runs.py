@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
@@ -24,10 +24,11 @@ from kactors.scenario.scenario import Scenario
 from kactors.scenario.token import Token, with_fault_names
 from kactors.search.campaign import Campaign
 from kactors.search.run_summary import FurtherViolation, Run
-
-if TYPE_CHECKING:
-    from kactors.forks.forked_process import Death
-
+lazy from kactors.forks.forked_process import Death
+lazy from kactors.scenario.campaigns.branches import Branches
+lazy from kactors.scenario.campaigns.futures import COPIES_MAX, run_with_futures
+lazy from kactors.scenario.report.page import draw
+lazy from kactors.scenario.storms.selection import with_only_faults
 
 __all__ = ["of_file", "run_file", "run_of", "spread_seeds"]
 
@@ -84,10 +85,6 @@ def run_file(
     Raises:
         BrokenFile: it cannot be run.
     """
-    from kactors.scenario.campaigns.branches import Branches
-    from kactors.scenario.campaigns.futures import COPIES_MAX, run_with_futures
-    from kactors.scenario.storms.selection import with_only_faults
-
     loaded = load(Path(path), images)
     chosen = with_detail(with_only_faults(loaded.scenario, faults), detail, lean)
     drawn: list[tuple[str, tuple[int, ...]]] = []
@@ -116,8 +113,6 @@ def run_group(path: str, *arguments: Any, **settings: Any) -> "Iterator[Run | De
 
 def _combine_results(runs: "Iterator[Run | Death]", acceptance: Acceptance) -> "Run | Death":
     """Return the first failed run, or else the first run, with the totals so far."""
-    from kactors.forks.forked_process import Death
-
     first = next(runs)
     if isinstance(first, Death):
         return first
@@ -147,8 +142,6 @@ def _run_with_page(
     outcome: Outcome,
 ) -> Run:
     """Return the result for a campaign, with an HTML page if it is the smallest of its cause."""
-    from kactors.scenario.report.page import draw
-
     outcome = attrs.evolve(outcome, replay=with_fault_names(outcome.replay, faults))
     outcome = of_file(outcome, loaded)
     run = run_of(loaded, outcome)

@@ -7,7 +7,7 @@ two.
 
 from collections.abc import Awaitable, Callable, Iterable
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 
 import attrs
 import trio  # noqa: TID251 - live-only module
@@ -17,9 +17,9 @@ from kactors.actors.world_host import WorldHost
 from kactors.api.objects import field
 from kactors.client.config import ClientConfig
 from kactors.client.rest import Client
+from kactors.cluster.addresses import ADMIN_HOST
 from kactors.cluster.live.containers.services import loopback_of, port_of
 from kactors.cluster.live.control import HostControl
-from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.topology import Topology
 from kactors.cluster.traffic import Call, CallOutcome, Traffic, TrafficTarget, service_named
 from kactors.runtime.clock import NANOSECONDS
@@ -30,8 +30,6 @@ from kactors.scenario.live.observer import LiveObserver, LiveTruth
 from kactors.transport.http.client import ResponseParser
 from kactors.transport.http.messages import MalformedMessage, encode_head
 
-ResultT = TypeVar("ResultT")
-
 
 class MainThread:
     """Calls functions in trio's thread from other threads; must be created in trio's."""
@@ -39,7 +37,7 @@ class MainThread:
     def __init__(self) -> None:
         self._token = trio.lowlevel.current_trio_token()
 
-    def call(self, function: Callable[..., ResultT], *args: Any) -> ResultT:
+    def call[ResultT](self, function: Callable[..., ResultT], *args: Any) -> ResultT:
         """Call a function in trio's thread; return its result."""
         try:
             trio.lowlevel.current_task()
@@ -47,7 +45,7 @@ class MainThread:
             return trio.from_thread.run_sync(function, *args, trio_token=self._token)
         return function(*args)
 
-    def wait(self, function: Callable[..., Awaitable[ResultT]], *args: Any) -> ResultT:
+    def wait[ResultT](self, function: Callable[..., Awaitable[ResultT]], *args: Any) -> ResultT:
         """Run an async function in trio's thread; must be called from another thread."""
         return trio.from_thread.run(function, *args, trio_token=self._token)
 

@@ -8,8 +8,8 @@ import attrs
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
+from kactors.cluster.addresses import ADMIN_HOST
 from kactors.cluster.live.machines.link_faults import has_live_form
-from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.topology import Topology
 from kactors.cluster.traffic import service_named
 from kactors.faults import disk, host, network

@@ -33,10 +33,10 @@ from kactors.apiserver.authentication.user import admin_user, service_account_us
 from kactors.client.errors import ClientError
 from kactors.client.rate_limiter import Backoff
 from kactors.client.resources import MERGE_PATCH, find_resource
-from kactors.cluster.addresses import APISERVER
+from kactors.cluster.addresses import ADMIN_HOST, APISERVER
 from kactors.cluster.builtin_manifests import cluster_role_binding
 from kactors.cluster.manifests import custom_resource, ensure_exists, resource_of
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.evidence.notice import Notice
 from kactors.runtime import CancelScope, Random, cancel_scope, current_time, sleep
 from kactors.runtime.random import small_stream

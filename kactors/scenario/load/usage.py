@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
@@ -11,10 +11,7 @@ from kactors.interpreter import classes
 from kactors.runtime.sim.hardware import SimHardware
 from kactors.scenario.runner.timeline import ApiSample, MasterSample, Overload
 from kactors.scenario.runner.view import View
-
-if TYPE_CHECKING:
-    from kactors.scenario.load.log import LoadLog
-
+lazy from kactors.scenario.load.log import LoadLog
 
 #: From this share on, the cores of a master count as saturated.
 _SATURATED: Final = 0.95

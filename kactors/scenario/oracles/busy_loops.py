@@ -28,6 +28,7 @@ from kactors.transport.endpoint import join_endpoint
 from kactors.transport.envelope import Envelope
 from kactors.transport.hooks import Verdict
 from kactors.transport.streams.sim.endpoint import Endpoint
+lazy from kactors.programs.current import current
 
 #: The signature of a violation.
 BUSY_LOOP: Final = "program: busy loop"
@@ -242,7 +243,5 @@ def _identity_of(request: ApiRequest | ApiWatch) -> tuple[str, object]:
 
 def _suspend_caller() -> None:
     """Take the processor from a Python program that is within a call, since it may never wait."""
-    from kactors.programs.current import current
-
     if current.thread is not None:
         current.thread.sleep(1.0)

@@ -6,12 +6,11 @@ from typing import ClassVar, Final
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, labels_of, name_of
 from kactors.api.objects import Object, field
-from kactors.controllers.service_endpoints import addresses_of
-from kactors.node.kube_proxy import PROXIED
-from kactors.node.proxy.endpoint import SERVICE_NAME_LABEL
+from kactors.node.proxy.endpoint import PROXIED, SERVICE_NAME_LABEL
 from kactors.node.proxy.table import service_ports
 from kactors.scenario.oracle import Oracle
-from kactors.scenario.runner.convergence import ready_endpoints, ready_pods, services_with_pods
+lazy from kactors.controllers.service_endpoints import addresses_of
+lazy from kactors.scenario.runner.convergence import ready_endpoints, ready_pods, services_with_pods
 
 _PROXIED: Final = LabelSelector.parse(PROXIED)
 

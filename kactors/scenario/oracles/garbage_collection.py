@@ -9,13 +9,13 @@ from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
 from kactors.api.requests import ApiRequest, ApiResponse
 from kactors.apiserver.authentication.user import User, service_account_user
-from kactors.apiserver.server import ApiServer
-from kactors.controllers.garbage_collector.controller import IGNORED
 from kactors.evidence.notice import Notice
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
-from kactors.scenario.why.objects import thing
+lazy from kactors.apiserver.server import ApiServer
+lazy from kactors.controllers.garbage_collector.controller import IGNORED
+lazy from kactors.scenario.why.objects import thing
 
 _COLLECTOR: Final = service_account_user("kube-system", "generic-garbage-collector").name
 _REMEMBERED: Final = 10_000

@@ -9,13 +9,13 @@ from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, labels_of, revision_of, split_key
 from kactors.api.objects import Object
 from kactors.api.resource import Resource
-from kactors.client.informer import SharedInformer
-from kactors.client.reflector import Selection
 from kactors.client.resources import GroupVersionResource
 from kactors.interpreter import classes
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
-from kactors.scenario.why.objects import thing
+lazy from kactors.client.informer import SharedInformer
+lazy from kactors.client.reflector import Selection
+lazy from kactors.scenario.why.objects import thing
 
 #: Writes within this time before the end may not have reached a cache yet.
 _UNDER_WAY_NS: Final = 2_000_000_000

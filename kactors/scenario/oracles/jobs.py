@@ -4,10 +4,10 @@ from typing import ClassVar
 
 from kactors.api.meta import get_condition, owner_of_controller, uid_of
 from kactors.api.objects import Object, field
-from kactors.client.control import STAYED_UNKNOWN
 from kactors.evidence.notice import Notice
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
+lazy from kactors.client.control import STAYED_UNKNOWN
 
 
 class JobCompletions(Oracle):

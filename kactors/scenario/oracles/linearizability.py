@@ -3,6 +3,8 @@
 from typing import ClassVar
 
 from kactors.scenario.oracle import Oracle
+lazy from kactors.checking.linearizability import check
+lazy from kactors.testing.evidence import history_decided
 
 
 class Linearizability(Oracle):
@@ -17,9 +19,6 @@ class Linearizability(Oracle):
 
     def finish(self, *, converged: bool) -> None:
         """Check the complete history."""
-        from kactors.checking.linearizability import check
-        from kactors.testing.evidence import history_decided
-
         del converged
         verdict = check(self.scene.operations, more_symptoms=True)
         if self.scene.operations:

@@ -7,13 +7,13 @@ from typing import ClassVar, Final
 
 from kactors.api.registry import REGISTRY
 from kactors.apiserver.cache.entry import Change as Remembered
-from kactors.apiserver.cache.watch_cache import WatchCache
 from kactors.apiserver.cache.watchers import Scope
-from kactors.apiserver.server import ApiServer
-from kactors.apiserver.storage import key_of, prefix_of
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
-from kactors.scenario.why.objects import thing
+lazy from kactors.apiserver.cache.watch_cache import WatchCache
+lazy from kactors.apiserver.server import ApiServer
+lazy from kactors.apiserver.storage import key_of, prefix_of
+lazy from kactors.scenario.why.objects import thing
 
 _ALL: Final = Scope()
 #: Writes within this time before the end may not have reached a cache yet.

@@ -4,7 +4,8 @@ import inspect
 import traceback
 from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+lazy import asyncio
 
 import attrs
 
@@ -20,10 +21,9 @@ from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.view import View
 from kactors.search.signatures import place_of, refined
-
-if TYPE_CHECKING:
-    from kactors.checking.linearizability import Failure
-
+lazy from kactors.checking.linearizability import Failure, check
+lazy from kactors.checking.model import KeyValue
+lazy from kactors.testing.evidence import history_decided
 
 #: Time for which the cluster must be settled, and all proxies must know the ready pods.
 _SETTLED_S: Final = 3
@@ -66,8 +66,6 @@ class ClientRunner:
         """Return the main function of a client's program."""
 
         def main() -> None:
-            import asyncio
-
             try:
                 if inspect.iscoroutine(work := clients.function(history)):
                     asyncio.run(work)
@@ -124,10 +122,6 @@ class ClientRunner:
             self._report_violation("liveness", "a client did not return", text)
 
     def _check_histories(self, *, is_complete: bool = True) -> None:
-        from kactors.checking.linearizability import check
-        from kactors.checking.model import KeyValue
-        from kactors.testing.evidence import history_decided
-
         self._checked = True
         needs_answer = is_complete and self._environment.scenario.budget == "recoverable"
         by_model: dict[Any, list[Operation]] = {}

@@ -36,6 +36,7 @@ from kactors.scenario.runner.ground_truth import GroundTruth
 from kactors.scenario.runner.view import View
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.zones import initial_plan
+lazy from kactors.faults.disk import LoseDisk, StalledDisk
 
 #: Probability with which each further master belongs to a random core.
 _MORE = 0.3
@@ -250,8 +251,6 @@ def core_of(scenario: Scenario, seed: int) -> tuple[str, ...]:
     if scenario.core == "everything":
         return scenario.hosts
     chance = stream(seed, "core", scenario.name)
-    from kactors.faults.disk import LoseDisk, StalledDisk  # most runs start faster without them
-
     plan = initial_plan(scenario)
     emptied = [fault.host for fault in plan if isinstance(fault, LoseDisk)]
     stalls = (fault for fault in plan if isinstance(fault, StalledDisk))

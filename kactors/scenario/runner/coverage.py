@@ -2,15 +2,15 @@
 
 from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.api.gated_fields import gated_input
 from kactors.api.meta import labels_of
 from kactors.api.objects import field
 from kactors.api.releases import FIELDS_SINCE, later_fields
 from kactors.checking.operation import Operation
+from kactors.cluster.addresses import ADMIN_HOST
 from kactors.cluster.pod_query import PodQuery
-from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.traffic import service_named
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
@@ -31,10 +31,7 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import POD
 from kactors.scenario.script.steps import Apply, ScriptStep
 from kactors.scenario.why.fault_periods import fault_text
-
-if TYPE_CHECKING:
-    from kactors.faults.pod_network import PodNetworkFault
-
+lazy from kactors.faults.pod_network import PodNetworkFault
 
 Untested = Iterator[tuple[str, Notice]]
 """Parts that were not tested: a key that is equal for all seeds, and a warning."""
@@ -154,8 +151,6 @@ def _untested_faults(environment: RunEnvironment, missed: Sequence[WithoutEffect
 
 
 def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> str:
-    from kactors.faults.pod_network import PodNetworkFault
-
     fault, known = missed.fault, environment.known
     if not missed.due:
         if not isinstance(fault.start, At):

@@ -18,12 +18,13 @@ from kactors.api.codec import decode
 from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
-from kactors.apiserver.storage import name_in, prefix_of
-from kactors.cluster.simulated import SimulatedCluster
-from kactors.etcd.messages.kv import KeyValue
-from kactors.etcd.server.member_base import MemberBase
-from kactors.etcd.server.store import Store
 from kactors.interpreter import classes
+lazy from kactors.api.custom.definition import resources_of
+lazy from kactors.apiserver.storage import name_in, prefix_of
+lazy from kactors.cluster.simulated import SimulatedCluster
+lazy from kactors.etcd.messages.kv import KeyValue
+lazy from kactors.etcd.server.member_base import MemberBase
+lazy from kactors.etcd.server.store import Store
 
 #: Changes kept for comparing members; more than they ever lag behind each other.
 _REMEMBERED: Final = 100_000
@@ -224,8 +225,6 @@ class GroundTruth(StoredObjects):
 
     def _define(self, definition: Object) -> None:
         """Include the objects of a custom resource."""
-        from kactors.api.custom.definition import resources_of
-
         for served in resources_of(definition):
             # With a conversion webhook, even the stored version is served through a conversion.
             resource = served if served.conversion is None else served.conversion.stored

@@ -1,14 +1,10 @@
 """The container images of a run: those that were given, and those that its pods name."""
 
-from typing import TYPE_CHECKING
-
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.interpreter import classes
 from kactors.scenario.runner.known_objects import KnownObjects
 from kactors.scenario.scenario import Scenario
-
-if TYPE_CHECKING:
-    from kactors.images import Images
+lazy from kactors.images import Images, load_images
 
 
 @classes.frozen
@@ -22,8 +18,6 @@ class RunImages:
     @property
     def given(self) -> "Images":
         """The images of the scenario, whose containers are real programs or stand-ins."""
-        from kactors.images import load_images  # most runs have none, and should not load this
-
         # A simulated cluster has them loaded, with those that a test has added since.
         return load_images(getattr(self._cluster, "images", None) or self._scenario.images)
 

@@ -7,8 +7,8 @@ from typing import Final
 
 from kactors.api.meta import kind_of, labels_of, owner_of_controller
 from kactors.api.pods import all_containers
-from kactors.api.registry import REGISTRY
-from kactors.scenario.runner.ground_truth import Change, Name
+lazy from kactors.api.registry import REGISTRY
+lazy from kactors.scenario.runner.ground_truth import Change, Name
 
 WORKLOADS: Final = ("deployments", "statefulsets", "daemonsets", "replicasets")
 """The resources of workloads with replicas, in the order in which a name is looked up."""

@@ -24,6 +24,7 @@ from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import replay_command
 from kactors.scenario.why.explanation import Explanation
 from kactors.scenario.why.pods import PodFate
+lazy from kactors.scenario.runner.event_list import events_of
 
 
 @classes.frozen
@@ -240,8 +241,6 @@ class Outcome:
 
     def as_json(self) -> dict[str, Any]:
         """Return the JSON object of ``kactors run --json``; see the manual."""
-        from kactors.scenario.runner.event_list import events_of
-
         return {
             "scenario": self.scenario.name,
             "about": self.summary,

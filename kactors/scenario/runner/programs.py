@@ -26,6 +26,11 @@ from kactors.node.pods.mounts import clean_path, mounts_of, part_of_volume
 from kactors.node.proxy.variables import variables_for
 from kactors.node.runtime.cri import VolumeDir
 from kactors.scenario.runner.ground_truth import GroundTruth
+lazy from kactors.cluster.http_front import IN_CLUSTER
+lazy from kactors.programs.command import is_python
+lazy from kactors.programs.endings import ends_at_every_start, panic_of
+lazy from kactors.programs.files.handover import Change
+lazy from kactors.programs.native.machine_disk import MachineDisk
 
 #: Time in which a program may exit while it waits for another one, or for a new definition.
 _PATIENCE_S: Final = 10.0
@@ -162,8 +167,6 @@ class Programs:
             ConfigMissing, ContainerNotStarted, VolumeNotReady: its pod, or something that the pod
                 needs, is missing.
         """
-        from kactors.programs.command import is_python
-
         custom, command = member.custom, member.command
         options: dict[str, Any] = {}
         if custom.pod:
@@ -179,8 +182,6 @@ class Programs:
             if isinstance(command, str):
                 command = shlex.join(expand(word, variables) for word in shlex.split(command))
         if custom.root:
-            from kactors.programs.native.machine_disk import MachineDisk
-
             hosts = self._cluster.world.hosts
             host: Any = hosts.get(custom.name) or self._cluster.world.add_host(custom.name)
             disk = MachineDisk.of(host.machine)
@@ -229,8 +230,6 @@ class Programs:
 
     def _variables_of(self, pod: Object) -> dict[str, str]:
         """Return the variables of a pod's first container. Raises: as `_start`."""
-        from kactors.cluster.http_front import IN_CLUSTER
-
         namespace, life = namespace_of(pod), self._life_of(pod)
         node = self._truth.get("nodes", "", pod["spec"]["nodeName"]) or {}
         has_links = pod["spec"].get("enableServiceLinks") is not False
@@ -258,8 +257,6 @@ class Programs:
             calm: whether the control plane works, without faults or steps that are still to come.
                 Otherwise a program may rightly end.
         """
-        from kactors.programs.endings import ends_at_every_start
-
         if not calm:
             self._calm_since_s = now_s
         for member in self._members:
@@ -275,8 +272,6 @@ class Programs:
 
     def panics(self) -> Iterator[tuple[str, str]]:
         """Yield a signature and a text for each program that Go's runtime has just ended."""
-        from kactors.programs.endings import panic_of
-
         for member in self._members:
             if member.program is not None and member.judged < len(member.program.exits):
                 member.judged = len(member.program.exits)
@@ -286,8 +281,6 @@ class Programs:
 
 def _copy_changes(member: _Member, pod: Object) -> None:
     """Copy to a program's host what the kubelet has changed in the volumes of its pod."""
-    from kactors.programs.files.handover import Change
-
     before, member.files = member.files, _mounted_files(member, pod)
     for path in reversed(before):
         if path not in member.files:

@@ -59,6 +59,8 @@ from kactors.scenario.why.explanation import Explanation
 from kactors.scenario.why.nodes import lasting_pressure
 from kactors.scenario.why.pods import explain_step, troubled
 from kactors.transport.latency import Uniform
+lazy from kactors.faults.network import Delay
+lazy from kactors.forks.forked_process import Death, in_copy
 
 __all__ = [
     "Course",
@@ -230,9 +232,6 @@ def without_faults(
             third seed, with later steps, and slower programs and controllers of the user.
         failed: the `failed_steps` of the run that is compared.
     """
-    from kactors.faults.network import Delay
-    from kactors.forks.forked_process import Death, in_copy
-
     if scenario.core != "everything":
         return None
     faultless = attrs.evolve(scenario, faults=FaultPlan())

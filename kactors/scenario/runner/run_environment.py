@@ -16,7 +16,7 @@ change.
 from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext
 from time import perf_counter  # noqa: TID251 - how long a run takes, which nothing in it sees
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import Any, Final, Self
 
 import attrs
 
@@ -26,8 +26,9 @@ from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.api.requests import ApiRequest
 from kactors.api.volume_binding import default_storage_class as default_class_of
+from kactors.cluster.addresses import ADMIN_HOST
 from kactors.cluster.builtin_manifests import DEFAULT_STORAGE_CLASS, default_storage_class
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.traffic import JointTraffic, Traffic
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.digest import Digest
@@ -38,9 +39,9 @@ from kactors.faults.worlds import SimTarget
 from kactors.interpreter.garbage import rare_collections
 from kactors.runtime.probes import Probes
 from kactors.scenario.application_clients import History
+from kactors.scenario.client_noise import NoisyClient
 from kactors.scenario.errors import GoalRaised, InvalidScenario, NoSuchPod
 from kactors.scenario.load.usage import UsageSampler, sample_load
-from kactors.scenario.noisy_client import NoisyClient
 from kactors.scenario.oracle import Finding, Oracle, Scene
 from kactors.scenario.runner.component_failures import ProcessRestarter, bug_of
 from kactors.scenario.runner.convergence import Awaited, core_of, unready, unsettled
@@ -64,11 +65,10 @@ from kactors.scenario.why.pods import PodFate, concerns, explain, explanation_of
 from kactors.scenario.why.records import Records
 from kactors.scenario.zones import can_grow
 from kactors.search.signatures import refined
-
-if TYPE_CHECKING:
-    from kactors.scenario.load.log import LoadLog
-    from kactors.scenario.oracles.busy_loops import BusyLoops
-
+lazy from kactors.cluster.cloud import PERIOD_SECONDS
+lazy from kactors.scenario.load.clients import LoadRunner
+lazy from kactors.scenario.load.log import LoadLog
+lazy from kactors.scenario.oracles.busy_loops import BusyLoops
 
 #: The number of neighbouring seeds that share the start of their cluster.
 SHARED: Final = 10
@@ -223,8 +223,6 @@ class RunEnvironment:
         environment._restarter = ProcessRestarter(cluster.world)
         environment.logs.follow(cluster, environment.truth)
         if hosts := [program.name for program in scenario.programs if program.must_pause]:
-            from kactors.scenario.oracles.busy_loops import BusyLoops
-
             loops = BusyLoops(environment.scene, hosts, environment.programs, environment.logs)
             environment.busy_loops = loops
             environment.oracles.insert(0, loops)
@@ -289,8 +287,6 @@ class RunEnvironment:
     def start_load(self) -> None:
         """Start the scenario's load; call this at time 0."""
         for load in self.scenario.load:
-            from kactors.scenario.load.clients import LoadRunner
-
             runner = LoadRunner(load, self.view, self.seed, self._refuse)
             self.load[load.name] = runner.log
             runner.start()
@@ -437,8 +433,6 @@ class RunEnvironment:
         cloud = getattr(self.cluster, "cloud", None)  # which a live cluster lacks
         if cloud is None or not any(cloud.unhealthy.values()):
             return 0.0
-        from kactors.cluster.cloud import PERIOD_SECONDS
-
         return PERIOD_SECONDS
 
     def begin_unsettled(self) -> bool:

@@ -3,7 +3,6 @@
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from math import inf
-from typing import TYPE_CHECKING
 
 import attrs
 
@@ -19,9 +18,7 @@ from kactors.scenario.runner.ground_truth import Change, GroundTruth, Name
 from kactors.scenario.runner.known_objects import KnownObjects
 from kactors.scenario.runner.logs import Logs
 from kactors.scenario.why.records import Records
-
-if TYPE_CHECKING:
-    from kactors.scenario.load.log import LoadLog
+lazy from kactors.scenario.load.log import LoadLog
 
 
 class ScenarioClock:

@@ -21,7 +21,8 @@ from kactors.api.requests import ApiRequest
 from kactors.apiserver.storage import ETCD_ERRORS
 from kactors.client.errors import ClientError
 from kactors.client.rest import Client
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.addresses import ADMIN_HOST
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.faults.worlds import SimTarget
 from kactors.interpreter import classes
 from kactors.runtime import Event, move_on_after, open_nursery, sleep

@@ -9,15 +9,15 @@ from abc import ABC, abstractmethod
 from contextlib import suppress
 from typing import ClassVar, TypeAlias
 
-from kactors.etcd import messages
-from kactors.etcd.client import EtcdClient
-from kactors.etcd.errors import Compacted, MemberNotFound, MemberNotLearner, PeerUrlExists
-from kactors.etcd.member_url import MemberUrl
-from kactors.etcd.messages import Alarm, AlarmAction, Range
-from kactors.etcd.messages.cluster import Member
 from kactors.interpreter import classes
-from kactors.scenario.runner.view import View
 from kactors.scenario.script.steps import ScriptStep, Step
+lazy from kactors.etcd import messages
+lazy from kactors.etcd.client import EtcdClient
+lazy from kactors.etcd.errors import Compacted, MemberNotFound, MemberNotLearner, PeerUrlExists
+lazy from kactors.etcd.member_url import MemberUrl
+lazy from kactors.etcd.messages import Alarm, AlarmAction, Range
+lazy from kactors.etcd.messages.cluster import Member
+lazy from kactors.scenario.runner.view import View
 
 
 @classes.frozen(repr=False, kw_only=True)

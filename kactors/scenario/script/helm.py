@@ -13,12 +13,13 @@ import attrs
 
 from kactors.api.meta import annotations_of, is_being_deleted, labels_of, name_of, namespace_of
 from kactors.api.objects import Object
-from kactors.client.rest import Client
 from kactors.interpreter import classes
 from kactors.scenario.errors import StepFailed
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.manifest_rendering import RELEASE_NAME, Deployer
-from kactors.scenario.script.hooks import (
+from kactors.scenario.script.steps import Apply, object_tuple
+lazy from kactors.client.rest import Client
+lazy from kactors.scenario.script.hooks import (
     applier_of,
     by_kind,
     helm_release_of,
@@ -29,7 +30,7 @@ from kactors.scenario.script.hooks import (
     is_synced,
     phases_of,
 )
-from kactors.scenario.script.release_client import (
+lazy from kactors.scenario.script.release_client import (
     AWAITED,
     NAMED_BY_PODS,
     Failure,
@@ -38,8 +39,7 @@ from kactors.scenario.script.release_client import (
     is_ready,
     key_of,
 )
-from kactors.scenario.script.steps import Apply, object_tuple
-from kactors.scenario.script.sync import sync
+lazy from kactors.scenario.script.sync import sync
 
 _RELEASE_NAMESPACE: Final = "meta.helm.sh/release-namespace"
 _MANAGED_BY: Final = "app.kubernetes.io/managed-by"

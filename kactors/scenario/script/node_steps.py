@@ -4,11 +4,11 @@ from collections.abc import Container
 
 import attrs
 
-from kactors.client.rest import Client
 from kactors.faults.checks import name_tuple
 from kactors.interpreter import classes
-from kactors.scenario.runner.view import View
 from kactors.scenario.script.steps import Cordon, Step, Uncordon, evict_pods
+lazy from kactors.client.rest import Client
+lazy from kactors.scenario.runner.view import View
 
 
 @classes.frozen(repr=False)

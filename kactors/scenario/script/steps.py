@@ -28,22 +28,22 @@ from kactors.api.meta import (
 )
 from kactors.api.objects import Object, field, without
 from kactors.api.redaction import Redactor, redacted
-from kactors.api.registry import REGISTRY
 from kactors.client.errors import Unavailable, WriteOutcomeUnknown
-from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import MERGE_PATCH, STRATEGIC_MERGE_PATCH
-from kactors.client.rest import Client
-from kactors.cluster.components import KUBELET
-from kactors.cluster.manifests import custom_resource, kubectl_apply
+from kactors.cluster.addresses import KUBELET
 from kactors.cluster.pod_query import PodQuery, workload_of
 from kactors.faults.checks import as_call, name_tuple
 from kactors.faults.fault import SYMBOL
 from kactors.interpreter import classes
 from kactors.runtime import current_time_ns, sleep
 from kactors.scenario.errors import InvalidScenario, StepFailed
-from kactors.scenario.runner.view import View
 from kactors.scenario.workload import behaviour_annotations
 from kactors.transport.envelope import Address
+lazy from kactors.api.registry import REGISTRY
+lazy from kactors.client.resource_client import ResourceClient
+lazy from kactors.client.rest import Client
+lazy from kactors.cluster.manifests import custom_resource, kubectl_apply
+lazy from kactors.scenario.runner.view import View
 
 _KUBECTL: Final = "kubectl"
 _REVISION: Final = "deployment.kubernetes.io/revision"

@@ -1,7 +1,6 @@
 """Draws the hosts, times and parameters of fault patterns from one random stream."""
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 import attrs
 
@@ -12,8 +11,6 @@ from kactors.runtime.random import Random
 from kactors.scenario.storms.fault_budget import FaultBudget
 
 __all__ = ["Draw", "FaultPattern"]
-
-T = TypeVar("T")
 
 
 @attrs.frozen
@@ -33,7 +30,7 @@ class Draw:
     chaos_s: float
     begin_s: float = 0.0
 
-    def pick(self, items: Sequence[T]) -> T:
+    def pick[T](self, items: Sequence[T]) -> T:
         """Return a random item."""
         return items[self.chance.below(len(items))]
 

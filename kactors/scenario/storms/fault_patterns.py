@@ -11,8 +11,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.cluster.addresses import APISERVER, ETCD
-from kactors.cluster.components import CONTROLLER_MANAGER, KUBELET, SCHEDULER
+from kactors.cluster.addresses import APISERVER, CONTROLLER_MANAGER, ETCD, KUBELET, SCHEDULER
 from kactors.faults import disk as disks
 from kactors.faults import host as hosts
 from kactors.faults import network, services

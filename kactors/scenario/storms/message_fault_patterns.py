@@ -2,8 +2,7 @@
 
 from typing import Final
 
-from kactors.cluster.addresses import APISERVER, ETCD
-from kactors.cluster.components import CONTROLLER_MANAGER, SCHEDULER
+from kactors.cluster.addresses import APISERVER, CONTROLLER_MANAGER, ETCD, SCHEDULER
 from kactors.faults import host as hosts
 from kactors.faults import message
 from kactors.faults.fault import Fault

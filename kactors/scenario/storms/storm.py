@@ -8,16 +8,13 @@ extreme values. The result is an ordinary plan, which can be printed, replayed a
 from collections.abc import Sequence
 from difflib import get_close_matches
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
-from kactors.apiserver.authentication.tokens import TokenAuthority
-from kactors.cluster.components import masters, nodes
 from kactors.cluster.custom_controllers import CustomController, controller_hosts
 from kactors.cluster.errors import InvalidTopology
 from kactors.cluster.knobs import KNOBS
-from kactors.cluster.plan import Blueprint
 from kactors.cluster.topology import Topology
 from kactors.faults.checks import as_call, name_tuple
 from kactors.faults.fault import Fault
@@ -28,12 +25,17 @@ from kactors.faults.when import At, For
 from kactors.interpreter import classes
 from kactors.runtime.random import Random, stream
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.zones import can_grow
-
-if TYPE_CHECKING:
-    from kactors.scenario.storms.draw import Draw, FaultPattern
-    from kactors.scenario.storms.outages import Moment
-
+lazy from kactors.apiserver.authentication.tokens import TokenAuthority
+lazy from kactors.cluster.components import masters, nodes
+lazy from kactors.cluster.plan import Blueprint
+lazy from kactors.faults.disk import LoseDisk
+lazy from kactors.faults.network import Isolate
+lazy from kactors.scenario.storms.draw import Draw, FaultPattern
+lazy from kactors.scenario.storms.fault_budget import FaultBudget
+lazy from kactors.scenario.storms.fault_patterns import FAULT_PATTERNS, POD_PATTERNS
+lazy from kactors.scenario.storms.member_faults import MEMBER_PATTERNS, member_fault
+lazy from kactors.scenario.storms.outages import Moment, outage
+lazy from kactors.scenario.zones import can_grow
 
 __all__ = ["Drawn", "Storm", "controller_faults", "storm_fault_names"]
 
@@ -66,15 +68,10 @@ class Drawn:
 
 
 def _patterns() -> "dict[str, FaultPattern]":
-    from kactors.scenario.storms.fault_patterns import FAULT_PATTERNS, POD_PATTERNS
-    from kactors.scenario.storms.member_faults import MEMBER_PATTERNS
-
     return {**FAULT_PATTERNS, **MEMBER_PATTERNS, **POD_PATTERNS}
 
 
 def _usual_patterns() -> tuple[str, ...]:
-    from kactors.scenario.storms.fault_patterns import FAULT_PATTERNS
-
     return (*FAULT_PATTERNS, OUTAGE, MEMBER_FAULT)
 
 
@@ -146,9 +143,6 @@ class Storm:
             later_seeds: times in seconds, each with the seed for the faults that begin after it.
             moments: the steps of the script, at which outages are aimed.
         """
-        from kactors.scenario.storms.draw import Draw
-        from kactors.scenario.storms.fault_budget import FaultBudget
-
         budget = FaultBudget(topology.master_names, unlimited=unlimited)
         draw = Draw(stream(seed, "outage", name), topology, budget, chaos_s)
         groups = self._draw_faults(draw, seed, name, moments)
@@ -177,9 +171,6 @@ class Storm:
             name: the name of the scenario.
             moments: the steps of the script.
         """
-        from kactors.scenario.storms.member_faults import member_fault
-        from kactors.scenario.storms.outages import outage
-
         groups: list[Sequence[Fault]] = []
         only = set(self.patterns) == {OUTAGE}
         if only or (OUTAGE in self.patterns and draw.chance.chance(_OUTAGES)):
@@ -243,8 +234,6 @@ def _cut_off(group: Sequence[Fault], at_s: float) -> list[Fault]:
 
     The budget relies on these: a crashed master is restarted, and a corrupted disk is replaced.
     """
-    from kactors.faults.disk import LoseDisk
-
     if all(_begins_after(fault, at_s) for fault in group):
         return []
     return [
@@ -281,8 +270,6 @@ def controller_faults(
     Args:
         chaos_s: the time at which all faults must have ended.
     """
-    from kactors.faults.network import Isolate
-
     faults: list[Fault] = []
     for host in controller_hosts(controllers):
         chance = stream(seed, "controller faults", name, host)

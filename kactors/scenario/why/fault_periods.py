@@ -10,6 +10,7 @@ from kactors.faults.when import matches_address
 from kactors.interpreter import classes
 from kactors.transport.envelope import Address
 from kactors.transport.link import LinkRule
+lazy from kactors.faults.network import Reset
 
 
 @classes.frozen
@@ -58,8 +59,6 @@ class FaultPeriod:
 
     def resets(self, host: str, other: str) -> bool:
         """Return whether the fault resets the connections between two hosts."""
-        from kactors.faults.network import Reset  # which a small scenario does not load
-
         return isinstance(self.fault, Reset) and _joins(
             self.fault.source, self.fault.target, host, other
         )

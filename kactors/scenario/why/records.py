@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from kactors.actors import Actor
 from kactors.api.codec import decode
@@ -33,9 +33,7 @@ from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.scheduler import Scheduler
 from kactors.transport.streams.sim.pod_links import LinkEnd
-
-if TYPE_CHECKING:
-    from kactors.scenario.runner.timeline import HostSpan, Overload
+lazy from kactors.scenario.runner.timeline import HostSpan, Overload
 
 #: The step in time by which a state just before or after a change is read.
 MOMENT_S: Final = 1e-6

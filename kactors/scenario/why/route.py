@@ -18,8 +18,8 @@ from kactors.api.meta import is_being_deleted, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
 from kactors.api.service_addresses import family_of
-from kactors.cluster.components import CONTROLLER_MANAGER
-from kactors.cluster.simulated import ADMIN_HOST, OUTSIDE_IPS
+from kactors.cluster.addresses import ADMIN_HOST, CONTROLLER_MANAGER
+from kactors.cluster.simulated import OUTSIDE_IPS
 from kactors.cluster.traffic import Call, CallOutcome, service_named
 from kactors.console.plain_text import listed
 from kactors.faults.when import matches, matches_address, may_cross
@@ -57,6 +57,7 @@ from kactors.scenario.why.settings import behaviour, by_field, container_path
 from kactors.scenario.why.unready import states_of
 from kactors.scenario.why.workloads import Shortage, loss_of, not_replaced, workloads_of
 from kactors.transport.streams.sim.pod_links import LinkEnd
+lazy from kactors.cluster.cloud import NOTICE_SECONDS
 
 _UNKNOWN: Final = ", for an unknown reason"
 #: In a healthy cluster, every proxy has heard of a deleted pod after this time.
@@ -379,8 +380,6 @@ class Route:
         if life is not None and life.exists and is_ready(life.last):
             return self._stale_rule(f"pod {life.called} was ready, but had no rule yet")
         if self._obstacle.is_external and life is not None and life.mark is not None:
-            from kactors.cluster.cloud import NOTICE_SECONDS  # few runs have a cloud
-
             text += f"; the load balancer takes up to {NOTICE_SECONDS:g} s to notice that"
             return self._too_early(life, text, NOTICE_SECONDS)
         if life is not None and life.exists and life.mark is None:

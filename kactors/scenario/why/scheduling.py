@@ -10,7 +10,7 @@ from kactors.api.meta import get_condition, kind_of, name_of, namespace_of, uid_
 from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated
 from kactors.api.pods import all_containers
-from kactors.cluster.components import SCHEDULER
+from kactors.cluster.addresses import SCHEDULER
 from kactors.console.plain_text import listed
 from kactors.scenario.places import Keys
 from kactors.scenario.why.explanation import Cause

@@ -19,7 +19,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated
 from kactors.api.pods import is_terminal
-from kactors.cluster.components import CONTROLLER_MANAGER
+from kactors.cluster.addresses import CONTROLLER_MANAGER
 from kactors.cluster.pod_query import PodQuery
 from kactors.console.plain_text import counted
 from kactors.controllers.pod_garbage_collector import OUT_OF_SERVICE

@@ -6,7 +6,7 @@ pkg/scheduler/framework/plugins/dynamicresources/extendeddynamicresources.go.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from hashlib import sha256
-from typing import TYPE_CHECKING, Final, Literal
+from typing import Final, Literal
 
 from kactors.api.meta import finalizers_of, key_of, name_of, uid_of
 from kactors.api.objects import Object, field, replaced, without
@@ -16,10 +16,7 @@ from kactors.scheduler.cluster_view import ClusterView
 from kactors.scheduler.devices.device import DeviceLocation
 from kactors.scheduler.pod_groups import group_of
 from kactors.scheduler.pod_info import PodInfo
-
-if TYPE_CHECKING:
-    from kactors.scheduler.devices.allocator import Chosen
-
+lazy from kactors.scheduler.devices.allocator import Chosen
 
 #: Maximum pods that use one claim.
 RESERVED_MAX: Final = 256

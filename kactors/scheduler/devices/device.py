@@ -16,6 +16,7 @@ from kactors.interpreter import classes
 from kactors.scheduler.errors import SchedulerError
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.record import record
+lazy from kactors.api.expressions import evaluate, read_version
 
 DeviceId = tuple[str, str, str]
 """Driver, pool and name."""
@@ -211,8 +212,6 @@ def selected(device: Device, selectors: Iterable[tuple[str, str]]) -> bool:
 
 
 def _selector_matches(name: str, expression: str, device: Device) -> bool:
-    from kactors.api.expressions import evaluate
-
     simple = _OF_DRIVER.fullmatch(expression)
     if simple is not None:
         return simple[2] == device.id[0]
@@ -234,8 +233,6 @@ def derived_values(device: Device, name: str, expression: str) -> AttributeValue
     Raises:
         SelectorError: the expression has no answer.
     """
-    from kactors.api.expressions import evaluate
-
     try:
         result = evaluate(expression, {"device": _variable(device)})
     except ExpressionError as problem:
@@ -276,8 +273,6 @@ def _variable(device: Device) -> dict[str, Any]:
 
 
 def _as_cel(kind: str, content: Any) -> Any:
-    from kactors.api.expressions import read_version
-
     if kind == "versions":
         return [read_version(version) for version in content]
     return read_version(content) if kind == "version" else content

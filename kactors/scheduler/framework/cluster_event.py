@@ -6,12 +6,9 @@ Source: kubernetes staging/src/k8s.io/kube-scheduler/framework/types.go (``Actio
 
 import enum
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from kactors.interpreter import classes
-
-if TYPE_CHECKING:
-    from kactors.scheduler.pod_info import PodInfo
+lazy from kactors.scheduler.pod_info import PodInfo
 
 
 class Action(enum.IntFlag):

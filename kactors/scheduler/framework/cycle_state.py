@@ -5,7 +5,7 @@ Source: kubernetes pkg/scheduler/framework/cycle_state.go.
 
 import copy
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import attrs
 
@@ -18,17 +18,13 @@ from kactors.scheduler.errors import NoSuchStateError
 from kactors.scheduler.node_info import ClusterSnapshot
 from kactors.scheduler.pod_groups import PodGroups
 from kactors.scheduler.queue.nominator import Nominator
-
-if TYPE_CHECKING:
-    from kactors.scheduler.framework.framework import Framework
-    from kactors.scheduler.framework.plugin import NodeStatuses
-    from kactors.scheduler.plugins.default_preemption import DefaultPreemption
-    from kactors.scheduler.plugins.inter_pod_affinity import AffinityFilterState
-    from kactors.scheduler.plugins.pod_topology_spread import FilterState
-    from kactors.scheduler.plugins.victims import Candidate
-    from kactors.scheduler.pod_info import PodInfo
-
-S = TypeVar("S")
+lazy from kactors.scheduler.framework.framework import Framework
+lazy from kactors.scheduler.framework.plugin import NodeStatuses
+lazy from kactors.scheduler.plugins.default_preemption import DefaultPreemption
+lazy from kactors.scheduler.plugins.inter_pod_affinity import AffinityFilterState
+lazy from kactors.scheduler.plugins.pod_topology_spread import FilterState
+lazy from kactors.scheduler.plugins.victims import Candidate
+lazy from kactors.scheduler.pod_info import PodInfo
 
 
 class Shortcut(Protocol):
@@ -100,7 +96,7 @@ class CycleState:
         """Store a function that computes a value on first access; the value needs ``clone``."""
         self.written[key] = _LazyState(make)
 
-    def read(self, key: str, kind: type[S]) -> S:
+    def read[S](self, key: str, kind: type[S]) -> S:
         """Return a stored value; raise an error if there is none.
 
         Raises:
@@ -116,7 +112,7 @@ class CycleState:
         assert isinstance(value, kind), f"state {key!r} is a {type(value).__name__}"
         return value
 
-    def find(self, key: str, kind: type[S]) -> S | None:
+    def find[S](self, key: str, kind: type[S]) -> S | None:
         """Return a stored value; None if there is none."""
         return self.read(key, kind) if key in self.written else None
 

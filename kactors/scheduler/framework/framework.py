@@ -4,7 +4,7 @@ Source: kubernetes pkg/scheduler/framework/runtime/framework.go.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kactors.api.objects import Object
 from kactors.interpreter import classes
@@ -37,10 +37,7 @@ from kactors.scheduler.framework.plugin import (
 )
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
-
-if TYPE_CHECKING:
-    from kactors.scheduler.plugins.gang_scheduling import GangScheduling
-
+lazy from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 
 #: The plugin class of each extension point, by its name in configurations.
 EXTENSION_POINTS: Mapping[str, type[Plugin]] = {

@@ -26,7 +26,7 @@ import abc
 import enum
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 import attrs
 
@@ -41,10 +41,8 @@ from kactors.scheduler.framework.cluster_event import (
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
-
-if TYPE_CHECKING:
-    from kactors.scheduler.effects import Effect
-    from kactors.scheduler.queue.nominator import QueuedPod
+lazy from kactors.scheduler.effects import Effect
+lazy from kactors.scheduler.queue.nominator import QueuedPod
 
 # The answers of plugins: success is ``None``, everything else is a `Status`.
 #

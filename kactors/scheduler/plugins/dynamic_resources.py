@@ -4,7 +4,7 @@ Source: kubernetes pkg/scheduler/framework/plugins/dynamicresources/dynamicresou
 """
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 import msgpack
@@ -58,10 +58,7 @@ from kactors.scheduler.framework.plugin import (
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.plugins.node_affinity import normalised
 from kactors.scheduler.pod_info import PodInfo, not_owner
-
-if TYPE_CHECKING:
-    from kactors.scheduler.devices.allocator import Chosen
-
+lazy from kactors.scheduler.devices.allocator import AllocationError, Allocator, Chosen
 
 _SKIP = Status(Code.SKIP)
 _KIND: Final = "ResourceClaim"
@@ -271,8 +268,6 @@ class DynamicResources(
     def _search_devices(
         self, claims: Sequence[Object], node: NodeInfo
     ) -> "list[list[Chosen]] | Status":
-        from kactors.scheduler.devices.allocator import AllocationError, Allocator
-
         inventory, facts = self.inventory, node.known
         pools = inventory.pools_for(facts)
         search = Allocator(

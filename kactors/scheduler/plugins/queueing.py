@@ -1,7 +1,7 @@
 """SchedulingGates, PrioritySort and DefaultBinder."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kactors.scheduler.effects import BindPod, Effect, PodName
 from kactors.scheduler.framework.cluster_event import (
@@ -20,9 +20,7 @@ from kactors.scheduler.framework.plugin import (
     Status,
 )
 from kactors.scheduler.pod_info import PodInfo
-
-if TYPE_CHECKING:
-    from kactors.scheduler.queue.nominator import QueuedPod
+lazy from kactors.scheduler.queue.nominator import QueuedPod
 
 
 class SchedulingGates(PreEnqueuePlugin):

@@ -27,6 +27,7 @@ from kactors.scheduler.plugins.taint_toleration import TaintToleration
 from kactors.scheduler.plugins.volume_binding import VolumeBinding
 from kactors.scheduler.plugins.volume_restrictions import VolumeRestrictions
 from kactors.scheduler.plugins.volume_zone import VolumeZone
+lazy from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 
 
 def default_registry() -> dict[str, PluginFactory]:
@@ -65,8 +66,6 @@ def default_registry() -> dict[str, PluginFactory]:
 
 def _gang_scheduling(_args: Object, handle: Handle) -> Plugin:
     """Load the one plugin that the default profile lacks."""
-    from kactors.scheduler.plugins.gang_scheduling import GangScheduling
-
     return GangScheduling(handle)
 
 

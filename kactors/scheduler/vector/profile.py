@@ -1,7 +1,6 @@
 """The plugins of a profile that have a vector form."""
 
 from collections.abc import Sequence
-from typing import TypeVar
 
 import attrs
 
@@ -21,8 +20,6 @@ from kactors.scheduler.plugins.pod_topology_spread import PodTopologySpread
 from kactors.scheduler.plugins.taint_toleration import TaintToleration
 from kactors.scheduler.vector.demands import DEMANDING
 from kactors.scheduler.vector.user_plugins import UserPlugins
-
-P = TypeVar("P", bound=Plugin)
 
 _LATE = (*DEMANDING, InterPodAffinity, PodTopologySpread)
 
@@ -109,10 +106,10 @@ class VectorProfile:
             return None
         built_in = [plugin for plugin in table.filter if not _is_users(plugin)]
 
-        def find_filter(kind: type[P]) -> P | None:
+        def find_filter[P: Plugin](kind: type[P]) -> P | None:
             return next((plugin for plugin in table.filter if isinstance(plugin, kind)), None)
 
-        def find_scorer(kind: type[P]) -> tuple[P, int] | None:
+        def find_scorer[P: Plugin](kind: type[P]) -> tuple[P, int] | None:
             scorers = (
                 (plugin, weight) for plugin, weight in table.score if isinstance(plugin, kind)
             )

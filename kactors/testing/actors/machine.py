@@ -4,7 +4,7 @@ import sys
 import traceback
 import warnings
 from collections.abc import Sequence
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 from hypothesis import currently_in_test_context, note
 from hypothesis import strategies as st
@@ -23,8 +23,6 @@ from kactors.faults import At, Partition
 from kactors.faults.injector import Injector
 from kactors.testing.actors.settings import simulation_settings
 from kactors.testing.actors.strategies import seeds
-
-AnswerT = TypeVar("AnswerT")
 
 _SIDES = st.runner().flatmap(
     lambda machine: st.lists(
@@ -82,7 +80,7 @@ class WorldMachine(RuleBasedStateMachine):
     def check_healed(self) -> None:
         """Check what must hold at the end, after all faults are over and the world has settled."""
 
-    def request(
+    def request[AnswerT](
         self, target: Address | str, message: Request[AnswerT], *, timeout: float = 1.0
     ) -> AnswerT | None:
         """Send a request from the client's host, and run the world until it is answered.

@@ -7,7 +7,7 @@ for linearizability, without knowledge of the log.
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 import attrs
 
@@ -32,8 +32,6 @@ from kactors.etcd.messages.kv import (
 )
 from kactors.testing.etcd.model import Facts, Model, ModelRevision
 from kactors.testing.etcd.violation import Promise, Violation, shown
-
-AnswerT = TypeVar("AnswerT")
 
 #: Steps of the search for an order; a history that needs more is left to the other checks.
 _BUDGET = 20_000
@@ -77,7 +75,9 @@ class Answers:
         self._sequence = count(1)
         self.all: list[RecordedRequest] = []
 
-    async def note(self, client: str, request: object, work: Awaitable[AnswerT]) -> AnswerT:
+    async def note[AnswerT](
+        self, client: str, request: object, work: Awaitable[AnswerT]
+    ) -> AnswerT:
         """Wait for the response to a request, and record both."""
         asked = RecordedRequest(client, request, self._now_ns(), call_sequence=next(self._sequence))
         self.all.append(asked)

@@ -9,7 +9,7 @@ allow, and no disk loses writes that it has acknowledged.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kactors.faults import (
     At,
@@ -54,7 +54,6 @@ from kactors.testing.etcd.schedule import Schedule, Work, Worker
 from kactors.testing.raft.adapters.protocol import Rng
 from kactors.testing.raft.schedules.storm import random_choice
 
-_T = TypeVar("_T")
 _LENGTHS: Final = (0, 2, 4, 8, 8, 16)
 _SECONDS: Final = (1, 0.3, 2, 4, 0.1, 8)
 _AIMS: Final = ("@leader", "@f1", "@leader", "@behind", "@old")
@@ -69,7 +68,7 @@ class _Draw:
         self._seconds = seconds
         self._knobs = knobs
 
-    def pick(self, choices: Sequence[_T]) -> _T:
+    def pick[T](self, choices: Sequence[T]) -> T:
         return random_choice(self.rng, choices)
 
     def at(self) -> At:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable
 from itertools import count
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
@@ -23,12 +23,10 @@ from kactors.testing.maelstrom.messages import (
     line_of,
     why_ignored,
 )
-
-if TYPE_CHECKING:
-    from kactors.testing.maelstrom.cluster import Cluster
-    from kactors.testing.maelstrom.settings import Settings
-    from kactors.testing.maelstrom.shapes import Shape
-    from kactors.testing.maelstrom.workloads.workload import Workload
+lazy from kactors.testing.maelstrom.cluster import Cluster
+lazy from kactors.testing.maelstrom.settings import Settings
+lazy from kactors.testing.maelstrom.shapes import Shape
+lazy from kactors.testing.maelstrom.workloads.workload import Workload
 
 Body = dict[str, Any]
 TIMEOUT_S: Final = 5.0

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time  # noqa: TID251 - without the tracer, processes need real time to pass
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.actors import Address, World
 from kactors.evidence.acceptance import Acceptance
@@ -24,11 +24,9 @@ from kactors.testing.maelstrom.process import (
 from kactors.testing.maelstrom.services import SERVICES, ServiceActor
 from kactors.transport.latency import Constant, Exponential, Latency, Uniform
 from kactors.transport.link import LinkRule
-
-if TYPE_CHECKING:
-    from kactors.faults.injector import Injector
-    from kactors.testing.maelstrom.settings import Settings
-    from kactors.testing.maelstrom.workloads.workload import Workload
+lazy from kactors.faults.injector import Injector
+lazy from kactors.testing.maelstrom.settings import Settings
+lazy from kactors.testing.maelstrom.workloads.workload import Workload
 
 _CLIENTS: Final = "clients"
 _ACTOR: Final = "maelstrom"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from signal import NSIG
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.actors import Actor, handles
 from kactors.evidence.notice import Notice, without_details
@@ -20,10 +20,8 @@ from kactors.testing.maelstrom.messages import (
     why_ignored,
 )
 from kactors.testing.maelstrom.shapes import field_problem
-
-if TYPE_CHECKING:
-    from kactors.testing.maelstrom.cluster import Cluster
-    from kactors.testing.maelstrom.process import NodeProcess
+lazy from kactors.testing.maelstrom.cluster import Cluster
+lazy from kactors.testing.maelstrom.process import NodeProcess
 
 _INIT_TIMEOUT_S: Final = 10
 _INIT_ID: Final = 1

@@ -11,7 +11,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.programs.native.compiler import NativeUnavailable
 from kactors.programs.native.container import ContainerOptions, ContainerProcess
@@ -24,9 +24,7 @@ from kactors.runtime import sleep
 from kactors.runtime.clock import NANOSECONDS
 from kactors.system.signals import uninterrupted
 from kactors.testing.maelstrom.messages import CannotStart, NodeFailed
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim import SimHost
+lazy from kactors.runtime.sim import SimHost
 
 _CHUNK_BYTES: Final = 1 << 16
 _POLL_S: Final = 0.002

@@ -6,12 +6,14 @@ import os
 import re
 import shutil
 from functools import reduce
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+lazy from collections.abc import Callable, Mapping, Sequence
+lazy from pathlib import Path
 
 import attrs
 import orjson
 
-from kactors.checking.events import event_as_json
+from kactors.checking.events import Event, event_as_json
 from kactors.console.safe_output import NewFile, replace_files, warns_unwritten
 from kactors.evidence.notice import Notice, without_details
 from kactors.evidence.verdict import Coverage, Evidence
@@ -30,14 +32,8 @@ from kactors.testing.maelstrom.messages import json_text
 from kactors.testing.maelstrom.nemesis import least_nodes
 from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-    from pathlib import Path
-
-    from kactors.checking.events import Event
-    from kactors.faults.injector import Counts
-    from kactors.testing.maelstrom.settings import Settings
+lazy from kactors.faults.injector import Counts
+lazy from kactors.testing.maelstrom.settings import Settings
 
 #: The advice for each code of a finding. The checkers say only what has happened, because the
 #: signature by which a replay file recognizes a failure is made from that text. The advice is added

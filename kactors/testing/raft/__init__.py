@@ -11,9 +11,7 @@ The packages follow the flow of data: `adapters`, `schedules`, `simulation`, `ch
 `hosted` replaces the adapter and the simulation for Rafts that do their own I/O.
 """
 
-from typing import TYPE_CHECKING
-
-from kactors.interpreter.exports import export_on_demand
+from kactors.interpreter.exports import declare_exports
 from kactors.testing.raft.adapters.answers import CommandRefused as CommandRefused
 from kactors.testing.raft.adapters.class_adapter import ClassRaft as ClassRaft
 from kactors.testing.raft.adapters.ours import OURS as OURS
@@ -54,19 +52,17 @@ from kactors.testing.raft.subject import shrink as shrink
 from kactors.testing.raft.survive import PropertyBroken as PropertyBroken
 from kactors.testing.raft.survive import explain as explain
 from kactors.testing.raft.survive import survives as survives
+lazy from kactors.checking.raft_specification import Deviation as Deviation
+lazy from kactors.checking.raft_specification import Specification as Specification
+lazy from kactors.checking.raft_view import Ack as Ack
+lazy from kactors.checking.raft_view import MemberView as MemberView
+lazy from kactors.checking.raft_view import Promise as Promise
+lazy from kactors.checking.raft_view import Role as Role
+lazy from kactors.checking.raft_view import Vote as Vote
+lazy from kactors.raft.trace import TraceEvent as TraceEvent
+lazy from kactors.raft.trace import ndjson as ndjson
+lazy from kactors.testing.raft.schedules.strategies import PROFILES as PROFILES
+lazy from kactors.testing.raft.schedules.strategies import raft_schedules as raft_schedules
+lazy from kactors.testing.raft.stateful import RaftMachine as RaftMachine
 
-if TYPE_CHECKING:
-    from kactors.checking.raft_specification import Deviation as Deviation
-    from kactors.checking.raft_specification import Specification as Specification
-    from kactors.checking.raft_view import Ack as Ack
-    from kactors.checking.raft_view import MemberView as MemberView
-    from kactors.checking.raft_view import Promise as Promise
-    from kactors.checking.raft_view import Role as Role
-    from kactors.checking.raft_view import Vote as Vote
-    from kactors.raft.trace import TraceEvent as TraceEvent
-    from kactors.raft.trace import ndjson as ndjson
-    from kactors.testing.raft.schedules.strategies import PROFILES as PROFILES
-    from kactors.testing.raft.schedules.strategies import raft_schedules as raft_schedules
-    from kactors.testing.raft.stateful import RaftMachine as RaftMachine
-else:
-    export_on_demand(__name__)
+declare_exports(globals())

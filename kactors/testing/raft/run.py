@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import attrs
 
@@ -25,9 +25,7 @@ from kactors.testing.raft.schedules.schedule import Calm, Schedule, Tally
 from kactors.testing.raft.simulation.injector import Injector
 from kactors.testing.raft.simulation.recorder import Recorder
 from kactors.testing.raft.simulation.world import Broken, Ignored, World
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.subject import Hunt
+lazy from kactors.testing.raft.subject import Hunt
 
 _MS = 1_000_000
 #: Election timeouts for which a fault waits for its moment.

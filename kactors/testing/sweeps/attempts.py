@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kactors.console.plain_text import listed
 from kactors.faults.points import Operation, Points
@@ -12,11 +12,9 @@ from kactors.transport.endpoint import join_endpoint
 from kactors.transport.envelope import Address, Envelope
 from kactors.transport.streams.base import ConnectionRefused
 from kactors.transport.streams.sim.ports import is_loopback
-
-if TYPE_CHECKING:
-    from kactors.actors import World
-    from kactors.transport.streams.sim.endpoint import Endpoint
-    from kactors.transport.streams.sim.tcp_stack import TcpStack
+lazy from kactors.actors import World
+lazy from kactors.transport.streams.sim.endpoint import Endpoint
+lazy from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 _STATUS: Final = re.compile(rb"HTTP/1\.\d (?!100)(\d{3})")
 _HTTP_ERRORS: Final = 400

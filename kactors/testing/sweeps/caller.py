@@ -5,7 +5,6 @@ from __future__ import annotations
 import warnings
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import attrs
 
@@ -21,11 +20,9 @@ from kactors.search.pytest_runs import Token, TokenSource, save_files
 from kactors.search.replay_file import source_text
 from kactors.testing.sweeps.calls import origin_of
 from kactors.testing.sweeps.causes import Causes
-
-if TYPE_CHECKING:
-    from kactors.runtime.sim.timing import TimingName
-    from kactors.search.runner import Runner
-    from kactors.testing.sweeps.report import Report
+lazy from kactors.runtime.sim.timing import TimingName
+lazy from kactors.search.runner import Runner
+lazy from kactors.testing.sweeps.report import Report
 
 
 class MissingEvidence(KactorsError):

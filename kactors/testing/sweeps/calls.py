@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Self, cast
+from typing import Any, Final, Self, cast
 from unittest import SkipTest
 
 from kactors.errors import KactorsError, UntestedWarning
@@ -27,12 +27,9 @@ from kactors.runtime.sim.unhandled import Unhandled, assertion_in, is_outcome_of
 from kactors.search.error_locations import users_line
 from kactors.testing.sweeps.causes import finding_of, parts_of
 from kactors.testing.sweeps.report import Failure
-from kactors.testing.sweeps.timeline import CLIENT, functions_of
-
-if TYPE_CHECKING:
-    from kactors.actors import System, World
-    from kactors.programs.lives import Lives
-    from kactors.testing.sweeps.timeline import Event
+from kactors.testing.sweeps.timeline import CLIENT, Event, functions_of
+lazy from kactors.actors import System, World
+lazy from kactors.programs.lives import Lives
 
 #: The parameters that they get by name.
 GIVEN: Final = ("world", "system")

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, Final, get_args
+from typing import Final, get_args
 
 from kactors.runtime.sim.timing import Purpose
-
-if TYPE_CHECKING:
-    from kactors.actors import World
+lazy from kactors.actors import World
 
 TICKS: Final = "ticks"
 """The decision that messages arrive at ticks at all."""

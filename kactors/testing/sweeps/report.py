@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from html import escape
 from itertools import groupby
 from textwrap import indent
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
@@ -14,10 +14,8 @@ from kactors.console.html_page import BASE_STYLE, html_page
 from kactors.console.terminal_text import printable
 from kactors.runtime.clock import NANOSECONDS
 from kactors.testing.sweeps.timeline import CLIENT, Event
-
-if TYPE_CHECKING:
-    from kactors.evidence.notice import Notice
-    from kactors.testing.sweeps.aims import Aim
+lazy from kactors.evidence.notice import Notice
+lazy from kactors.testing.sweeps.aims import Aim
 
 _BEFORE, _AFTER = 5, 6
 """The numbers of points that the text shows around a fault."""

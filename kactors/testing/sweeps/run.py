@@ -29,7 +29,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from inspect import signature
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import attrs
 
@@ -55,14 +55,11 @@ from kactors.testing.sweeps.calls import (
     run_to_end,
     wanted_parameters,
 )
-from kactors.testing.sweeps.report import report_of
+from kactors.testing.sweeps.report import Failure, report_of
 from kactors.testing.sweeps.timeline import CLIENT, Event, Timeline
-
-if TYPE_CHECKING:
-    from kactors.faults.injector import Injector
-    from kactors.programs.lives import Lives
-    from kactors.testing.sweeps.report import Failure
-    from kactors.testing.sweeps.swept_test import Test
+lazy from kactors.faults.injector import Injector
+lazy from kactors.programs.lives import Lives
+lazy from kactors.testing.sweeps.swept_test import Test
 
 #: Services may do work long after the workload, on a timer. A sweep looks for the points of such
 #: work for at least these virtual seconds.

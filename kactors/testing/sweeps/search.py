@@ -11,7 +11,7 @@ from contextlib import closing
 from functools import partial
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
@@ -27,14 +27,10 @@ from kactors.testing.sweeps.order import Order, order_of
 from kactors.testing.sweeps.report import Failure, strike_of
 from kactors.testing.sweeps.run import LATE_WORK_S, Outcome, Run
 from kactors.testing.sweeps.start import Start
-from kactors.testing.sweeps.timeline import CLIENT
-
-if TYPE_CHECKING:
-    from kactors.actors import World
-    from kactors.testing.sweeps.caller import Caller
-    from kactors.testing.sweeps.swept_test import Test
-    from kactors.testing.sweeps.timeline import Event
-
+from kactors.testing.sweeps.timeline import CLIENT, Event
+lazy from kactors.actors import World
+lazy from kactors.testing.sweeps.caller import Caller
+lazy from kactors.testing.sweeps.swept_test import Test
 
 _LIMITS: Final = "`max_time`, --kactors-max-time or --kactors-runs"
 _TOGETHER: Final = 8

@@ -28,7 +28,7 @@ from collections.abc import Callable
 from functools import partial
 from importlib import import_module
 from time import monotonic  # noqa: TID251 - how long a run takes, which it does not see
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice
@@ -42,11 +42,7 @@ from kactors.programs.files.open_files import open_descriptors
 from kactors.programs.program import Program
 from kactors.testing.spare_modules import Imports, Spares, imports_of, offering, spares_for
 from kactors.testing.sweeps.calls import programs_of
-
-if TYPE_CHECKING:
-    from kactors.actors import World
-
-T = TypeVar("T")
+lazy from kactors.actors import World
 
 _RESTARTS: Final = 2
 """The restarts of each program in a run that find their modules imported."""
@@ -113,7 +109,7 @@ class Start:
         self._longest_s: float | None = None
         self._is_prepared = self._is_used_up = False
 
-    def warm_up(self, function: Callable[[World], T]) -> T | Death:
+    def warm_up[T](self, function: Callable[[World], T]) -> T | Death:
         """Do the same as `in_copy`, and load the shared modules that the function has needed."""
 
         def run(world: World) -> tuple[T, _Loaded, Compiled]:
@@ -128,7 +124,7 @@ class Start:
         loaded.adopt()
         return result
 
-    def in_copy(self, function: Callable[[World], T]) -> T | Death:
+    def in_copy[T](self, function: Callable[[World], T]) -> T | Death:
         """Call a function in a silent fork, with a world that it has to end; return its result."""
 
         def run() -> T:
@@ -139,12 +135,12 @@ class Start:
         # The core of a sweep has no limit of its own, which would end a deadlock in C.
         return in_copy(run, self._longest_s)
 
-    def in_place(self, function: Callable[[World], T]) -> T:
+    def in_place[T](self, function: Callable[[World], T]) -> T:
         """Make the same run as `in_copy` in this process, after which no other is possible."""
         self._prepare()
         return self._run(lambda world: function(_collected_at_end(world)))
 
-    def _run(self, function: Callable[[World], T]) -> T:
+    def _run[T](self, function: Callable[[World], T]) -> T:
         world, self._world, self._is_used_up = self._world, None, True
         with offering(self._spares), self._bytecode.offered():
             world = world or self._further_world()

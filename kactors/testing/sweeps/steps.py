@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from types import FrameType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from unittest import mock
 
 from kactors.console.plain_text import file_and_line
@@ -16,10 +16,8 @@ from kactors.programs.processes.preemption import Preemption
 from kactors.runtime.frames import awaiting, calling, is_users
 from kactors.search.error_locations import lines_of
 from kactors.testing.sweeps.timeline import Timeline
-
-if TYPE_CHECKING:
-    from kactors.actors import World
-    from kactors.programs.processes.thread import ProgramThread
+lazy from kactors.actors import World
+lazy from kactors.programs.processes.thread import ProgramThread
 
 
 @contextmanager

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from kactors.console.plain_text import listed
 from kactors.errors import KactorsError
@@ -30,9 +30,7 @@ from kactors.testing.sweeps.run import Outcome, Run
 from kactors.testing.sweeps.search import Runs, Sweep, SweepResult, check_evidence
 from kactors.testing.sweeps.swept_test import Test
 from kactors.testing.sweeps.timeline import CLIENT
-
-if TYPE_CHECKING:
-    from kactors.actors import World
+lazy from kactors.actors import World
 
 _REST_S: Final = 60.0
 """The real time for the faults after the core, if no limit is given."""

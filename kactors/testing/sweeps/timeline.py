@@ -8,7 +8,7 @@ import sys
 from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence
 from types import FrameType
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kactors.faults.points import Operation, Points
 from kactors.faults.watcher import tag_of
@@ -18,9 +18,8 @@ from kactors.runtime.frames import calling, is_users
 from kactors.runtime.statements import is_own
 from kactors.search.error_locations import Line, lines_of, lines_text
 from kactors.transport.envelope import Envelope, Kind
-
-if TYPE_CHECKING:
-    from kactors.actors import World, WorldHost
+lazy from kactors.actors import World, WorldHost
+lazy from kactors.programs.grpcio.descriptions import describe_packet
 
 #: The host on which the functions of a test run.
 CLIENT: Final = "client"
@@ -244,8 +243,6 @@ def _grpc_text(data: bytes) -> str | None:
 
     def describe() -> None:
         nonlocal text
-        from kactors.programs.grpcio.descriptions import describe_packet
-
         text = describe_packet(data, lambda message: _printable(message) or "binary data")
 
     if "grpc" in sys.modules:

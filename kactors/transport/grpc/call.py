@@ -6,16 +6,14 @@ from collections import deque
 from collections.abc import Sequence
 from math import ceil, inf
 from struct import Struct
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.runtime import CancelScope, Waiter, checkpoint, waiter
 from kactors.transport.grpc.status import OK_TRAILERS, GrpcError, StatusCode, trailers_of
 from kactors.transport.http2.frames import ErrorCode
 from kactors.transport.http2.headers import Headers, encode_headers
 from kactors.transport.http2.stream import AnswerTemplate, Stream
-
-if TYPE_CHECKING:
-    from kactors.transport.grpc.server import Method, Session
+lazy from kactors.transport.grpc.server import Method, Session
 
 _HEAD: Final = encode_headers([(":status", "200"), ("content-type", "application/grpc")])
 _ANSWER: Final = AnswerTemplate(_HEAD, OK_TRAILERS)

@@ -7,15 +7,13 @@ from __future__ import annotations
 
 from enum import IntEnum
 from struct import Struct
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
 from kactors.runtime import Waiter, sleep, waiter
 from kactors.transport.errors import TransportError
-
-if TYPE_CHECKING:
-    from kactors.transport.http2.connection import Http2Connection
+lazy from kactors.transport.http2.connection import Http2Connection
 
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 """The connection preface, which a client sends before its first frame."""

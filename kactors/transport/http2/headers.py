@@ -14,16 +14,14 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from hpack.exceptions import HPACKError
 from hpack.huffman_table import decode_huffman
 from hpack.table import HeaderTable
 
 from kactors.transport.http2.frames import ConnectionFault, ErrorCode
-
-if TYPE_CHECKING:
-    from kactors.transport.http2.stream import Stream
+lazy from kactors.transport.http2.stream import Stream
 
 Headers = Mapping[str, str]
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from kactors.transport.http2.frames import (
     DATA,
@@ -19,9 +19,7 @@ from kactors.transport.http2.frames import (
     header_frames,
 )
 from kactors.transport.http2.headers import Headers
-
-if TYPE_CHECKING:
-    from kactors.transport.http2.connection import Http2Connection
+lazy from kactors.transport.http2.connection import Http2Connection
 
 
 class StreamOwner(Protocol):

@@ -6,6 +6,8 @@ from typing import Any
 
 from kactors.runtime import Host, current_host
 from kactors.transport.streams.base import ByteStream, Listener, StreamError, StreamNetwork
+lazy from kactors.runtime.live import LiveHost
+lazy from kactors.transport.streams.live import LiveStreamNetwork
 
 
 class NoNetwork(StreamError):
@@ -20,15 +22,11 @@ def network_of(host: Host) -> StreamNetwork:
     """
     machine: Any = host
     if getattr(machine, "network", None) is None:
-        from kactors.runtime.live import LiveHost
-
         if not isinstance(machine, LiveHost):
             raise NoNetwork(
                 f"{machine!r} has no network: make its world with kactors.actors.World, "
                 "or give it one with kactors.transport.sim.SimNetwork"
             )
-        from kactors.transport.streams.live import LiveStreamNetwork
-
         machine.network = LiveStreamNetwork(machine)
     network: StreamNetwork = machine.network
     return network

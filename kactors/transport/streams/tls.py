@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final, TypeVar
+from typing import Final
 
 from kactors.runtime import Lock, cancel_scope, checkpoint_if_cancelled, current_host, move_on_after
 from kactors.transport.streams.base import (
@@ -23,8 +23,6 @@ from kactors.transport.streams.base import (
     TlsHandshakeFailed,
     WrappedStream,
 )
-
-T = TypeVar("T")
 
 _CLOSE_NOTIFY_SECONDS = 1.0
 _HANDSHAKE = 0x16
@@ -218,7 +216,7 @@ class TlsStream:
             self._closed = True
             await self._raw.aclose()
 
-    async def _drive(self, step: Callable[[], T]) -> T:
+    async def _drive[T](self, step: Callable[[], T]) -> T:
         """Repeat ``step``, exchanging bytes with the other side, until it needs no more."""
         while True:
             delayed = self._outgoing.pending if self._agreed else 0

@@ -2,7 +2,8 @@
 
 import pytest
 
-from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
+from kactors.cluster.addresses import ADMIN_HOST
+from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.etcd.grpc.client import GrpcEtcdClient
 

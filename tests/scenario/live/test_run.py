@@ -61,11 +61,11 @@ from kactors.scenario import (
     job,
     service,
 )
+from kactors.scenario.client_noise import noisy_client
 from kactors.scenario.live.cluster import LiveCluster
 from kactors.scenario.live.forms import live_scenario
 from kactors.scenario.live.run import LiveOptions, _Run, as_real, run_live, run_on
 from kactors.scenario.live.target import ClusterTarget
-from kactors.scenario.noisy_client import noisy_client
 from kactors.scenario.report import draw
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.token import token_for

@@ -138,7 +138,7 @@ def test_a_hunt_that_ends_early_writes_the_history_of_its_first_run(
                 monkeypatch.setattr(StoreSubject, "run", Mock(side_effect=ending))
                 raise ending
 
-    monkeypatch.setattr(workers, "run_series", ends_after_one_run)
+    monkeypatch.setattr("kactors.search.runner.run_series", ends_after_one_run)
 
     result = store("--history", "history.jsonl", "--json", "-")
 
@@ -156,7 +156,7 @@ def test_a_resumed_hunt_writes_the_history_of_its_first_run(store, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("stage", ["testing.stores.source.measure", "search.workers.run_series"])
+@pytest.mark.parametrize("stage", ["testing.stores.source.measure", "search.runner.run_series"])
 @pytest.mark.parametrize(
     ("ending", "reason"),
     [(TimeUp, "the time limit came"), (KeyboardInterrupt, "the command was interrupted")],

@@ -4,8 +4,7 @@ Source: structured-merge-diff ``typed/compare.go`` and ``typed/tofieldset.go``.
 """
 
 from collections.abc import Callable
-from enum import Enum
-from typing import Any, Final
+from typing import Any
 
 import attrs
 
@@ -14,14 +13,8 @@ from kactors.api.patch.apply.managers import Fields, Path, element_of
 from kactors.api.patch.apply.shapes import ATOMIC, Shape
 from kactors.interpreter import classes
 
-
-class _Absent(Enum):
-    """The type of a placeholder for a missing value, as opposed to ``null``."""
-
-    ABSENT = "absent"
-
-
-_ABSENT: Final = _Absent.ABSENT
+#: Stands for a missing value, as opposed to ``null``.
+_ABSENT = sentinel("_ABSENT")
 
 
 @classes.define

@@ -6,7 +6,7 @@ from decimal import Decimal
 from fnmatch import fnmatchcase
 from functools import partial
 from math import ceil
-from typing import Final, TypeVar
+from typing import Final
 from unicodedata import normalize
 
 from kactors.api.objects import Object
@@ -34,8 +34,6 @@ from kactors.bench.traces.readers.jobs import PODS_MAX
 from kactors.bench.traces.readers.layouts import Layout, normal_name
 from kactors.bench.traces.submissions import Entry, Origin, Submission
 from kactors.evidence.notice import Notice
-
-T = TypeVar("T")
 
 #: These cells say that there was a value, which is not known.
 _UNKNOWN: Final = frozenset({"nan", "na", "n/a", "#n/a"})
@@ -217,14 +215,14 @@ class Rows:
     def _assume(self, topic: str, text: str) -> None:
         self._row_notes.append(assumption(topic, text))
 
-    def _read(self, field: str, parse: Callable[[str], T]) -> T | None:
+    def _read[T](self, field: str, parse: Callable[[str], T]) -> T | None:
         text = self._row.get(field)
         try:
             return None if text is None else parse(text)
         except ValueError as problem:
             raise ValueError(f"column {self._headers[field]}: {problem}") from None
 
-    def _numeric(self, field: str, parse: Callable[[str], T]) -> T | None:
+    def _numeric[T](self, field: str, parse: Callable[[str], T]) -> T | None:
         """Read a cell that a spreadsheet may have formatted as a number."""
         if field not in self._row:
             return None

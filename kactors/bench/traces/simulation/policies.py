@@ -17,12 +17,12 @@ from kactors.bench.traces.events import GPU, PodArrival, Trace
 from kactors.bench.traces.gpu_sharing import GPU_MILLI, GpuScorePlugin, GpuShare
 from kactors.bench.traces.results.overview import Overview
 from kactors.bench.traces.simulation.replay import Replay
-from kactors.bench.workloads.config import ignored_settings, read_scheduler_config
 from kactors.evidence.notice import Notice
 from kactors.scheduler.config import PluginChoice, PointChoice, Profile, SchedulerConfig
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.errors import SchedulerError
 from kactors.scheduler.pod_info import PodInfo
+lazy from kactors.bench.workloads.config import ignored_settings, read_scheduler_config
 
 DEFAULT: Final = "default"
 BIN_PACKING: Final = "bin-packing"

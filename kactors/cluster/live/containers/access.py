@@ -4,7 +4,7 @@ import signal
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 import trio  # noqa: TID251 - live-only module
@@ -18,9 +18,7 @@ from kactors.node.runtime.cri import ContainerStatus
 from kactors.node.runtime.shell import CommandNotFound, Terminal
 from kactors.runtime.live import LiveHost
 from kactors.transport.streams import StreamError, network_of
-
-if TYPE_CHECKING:
-    from kactors.cluster.live.containers.runtime import RunningProcess
+lazy from kactors.cluster.live.containers.runtime import RunningProcess
 
 _PIECE: Final = 65_536
 _KILLED: Final = 128

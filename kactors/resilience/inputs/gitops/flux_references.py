@@ -10,7 +10,7 @@ from base64 import b64decode
 from contextlib import suppress
 from difflib import SequenceMatcher
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
@@ -25,9 +25,7 @@ from kactors.resilience.inputs.gitops.variables import is_encrypted
 from kactors.resilience.inputs.gitops.workspace import Workspace
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
-
-if TYPE_CHECKING:
-    from kactors.resilience.inputs.gitops.clusters import Cluster
+lazy from kactors.resilience.inputs.gitops.clusters import Cluster
 
 #: The source that the installation of Flux creates for the repository.
 BOOTSTRAP_SOURCE: Final = "flux-system"

@@ -6,15 +6,12 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from math import ceil, sqrt
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.checking.edn import plain
 from kactors.evidence.notice import Notice
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
-
-if TYPE_CHECKING:
-    from kactors.testing.maelstrom.clients import Client
-
+lazy from kactors.testing.maelstrom.clients import Client
 
 Neighbours = dict[str, list[str]]
 

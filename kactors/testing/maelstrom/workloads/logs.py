@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import Any, ClassVar, Final
 
 from kactors.checking.edn import plain
 from kactors.evidence.notice import Notice
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
-
-if TYPE_CHECKING:
-    from kactors.testing.maelstrom.clients import Client
+lazy from kactors.testing.maelstrom.clients import Client
 
 #: The number of polls without a new message after which a client has read everything.
 _EMPTY_POLLS: Final = 12

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.checking.any_history import history_of
 from kactors.checking.events import invocations
@@ -15,9 +15,7 @@ from kactors.testing.maelstrom.workloads.workload import (
     OperationHistory,
     Workload,
 )
-
-if TYPE_CHECKING:
-    from kactors.testing.maelstrom.clients import Client
+lazy from kactors.testing.maelstrom.clients import Client
 
 _KEYS_AT_ONCE: Final = 2
 _OPERATIONS_PER_KEY: Final = 60

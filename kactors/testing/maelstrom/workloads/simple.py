@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kactors.checking.edn import plain
 from kactors.checking.events import invocations
 from kactors.evidence.notice import Notice
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
-
-if TYPE_CHECKING:
-    from kactors.testing.maelstrom.clients import Client
+lazy from kactors.testing.maelstrom.clients import Client
 
 
 class Echo(Workload):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from kactors.checking.events import invocations
 from kactors.checking.isolation import check_isolation, strongest_of
@@ -10,11 +10,9 @@ from kactors.evidence.notice import Notice
 from kactors.testing.maelstrom.messages import NodeFailed
 from kactors.testing.maelstrom.shapes import Shape, field_problem
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
-
-if TYPE_CHECKING:
-    from kactors.runtime import Random
-    from kactors.testing.maelstrom.clients import Client
-    from kactors.testing.maelstrom.settings import Settings
+lazy from kactors.runtime import Random
+lazy from kactors.testing.maelstrom.clients import Client
+lazy from kactors.testing.maelstrom.settings import Settings
 
 
 class ListAppend(Workload):

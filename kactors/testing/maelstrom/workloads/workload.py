@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import Any, ClassVar, Final
 
 import attrs
 
 from kactors.evidence.notice import Notice
-
-if TYPE_CHECKING:
-    from kactors.checking.events import Event
-    from kactors.runtime import Random
-    from kactors.testing.maelstrom.clients import Client
-    from kactors.testing.maelstrom.settings import Settings
+lazy from kactors.checking.events import Event
+lazy from kactors.runtime import Random
+lazy from kactors.testing.maelstrom.clients import Client
+lazy from kactors.testing.maelstrom.settings import Settings
 
 #: The error of a compare-and-set that found another value, or none.
 PRECONDITION_FAILED: Final = "precondition failed"

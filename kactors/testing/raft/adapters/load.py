@@ -22,6 +22,7 @@ from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Implementation, Testable
 from kactors.testing.raft.adapters.traits import missing_for_traits
 from kactors.testing.raft.errors import HarnessError
+lazy from kactors.testing.raft.hosted.implementation import HostedRaft
 
 
 class NoImplementation(KactorsError):
@@ -97,9 +98,6 @@ def load_implementation(text: str) -> Implementation:
     if not text:
         return OURS
     if is_hosted(text):
-        # It loads asyncio and the simulated hosts, which the other implementations do without.
-        from kactors.testing.raft.hosted.implementation import HostedRaft
-
         try:
             return HostedRaft(importable_name(Reference(text)))
         except (HarnessError, CannotLoad) as problem:

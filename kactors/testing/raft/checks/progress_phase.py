@@ -15,7 +15,7 @@ Tolerance Technique for Partial Network Partitioning, OSDI 2020.
 from collections.abc import Callable
 from contextlib import suppress
 from enum import StrEnum, nonmember
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.checking.raft_view import members_text
 from kactors.checking.raft_violations import RaftCheck
@@ -35,10 +35,7 @@ from kactors.testing.raft.schedules.dice import Dice
 from kactors.testing.raft.schedules.schedule import Calm, Effect, Kind
 from kactors.testing.raft.simulation import requests
 from kactors.testing.raft.simulation.process import Process
-from kactors.testing.raft.simulation.world import Ignored
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.simulation.world import World
+from kactors.testing.raft.simulation.world import Ignored, World
 
 _MS: Final = 1_000_000
 #: Election timeouts for each goal in all.

@@ -17,7 +17,6 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from enum import nonmember
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
 from kactors.checking.raft_view import members_text
 from kactors.checking.raft_violations import RaftCheck, Violation
@@ -30,11 +29,8 @@ from kactors.testing.raft.schedules.dice import Dice
 from kactors.testing.raft.schedules.schedule import Calm, Effect, Kind
 from kactors.testing.raft.simulation import requests
 from kactors.testing.raft.simulation.operator import Operator
-from kactors.testing.raft.simulation.world import Ignored
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.simulation.process import Process
-    from kactors.testing.raft.simulation.world import World
+from kactors.testing.raft.simulation.world import Ignored, World
+lazy from kactors.testing.raft.simulation.process import Process
 
 _MS = 1_000_000
 #: Virtual time that the whole of the cluster gets for each goal, in election timeouts.

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from statistics import median
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
@@ -42,10 +42,7 @@ from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Effect, Kind
 from kactors.testing.raft.simulation.process import Process
 from kactors.testing.raft.simulation.world import Broken, violation_by
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.hosted.implementation import HostedRaft
-
+lazy from kactors.testing.raft.hosted.implementation import HostedRaft
 
 _MS: Final = 1_000_000
 #: The time within which a cluster has to work.

@@ -7,7 +7,7 @@ the state has changed while it ran. If no cause is confirmed, none is given.
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import groupby
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.checking.raft_view import members_text
 from kactors.checking.raft_violations import Invariant
@@ -18,9 +18,7 @@ from kactors.testing.raft.hosted.stacks import at
 from kactors.testing.raft.hosted.state import Entry, State
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.simulation.clients import Guarantee
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.hosted.implementation import HostedRaft
+lazy from kactors.testing.raft.hosted.implementation import HostedRaft
 
 #: The numbers of power failures, and of their files, for which an experiment is made.
 _FAILURES_MAX, _FILES_MAX = 2, 4

@@ -1,7 +1,7 @@
 """Aims schedules at a broken promise, to show that it leads to two leaders or to a lost entry."""
 
 from textwrap import indent
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import attrs
 
@@ -10,9 +10,7 @@ from kactors.testing.raft.hosted.promises import Durability
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Calm, Kind, Moment, RaftFault, Schedule, Target
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.hosted.implementation import HostedRaft
+lazy from kactors.testing.raft.hosted.implementation import HostedRaft
 
 #: The schedules that are tried; in about every second, the right member campaigns first.
 _TRIES: Final = 12

@@ -11,7 +11,7 @@ from functools import partial
 from inspect import getclosurevars, isfunction
 from itertools import takewhile
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from kactors.interpreter.source_files import is_foreign
 from kactors.programs.current import current
@@ -24,11 +24,8 @@ from kactors.testing.raft.adapters.descriptions import describe_exception
 from kactors.testing.raft.hosted.stacks import Lines
 from kactors.testing.raft.hosted.state import State
 from kactors.testing.raft.simulation.recorder import Recorder
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.hosted.member import HostedProcess
-    from kactors.testing.raft.hosted.world import HostedWorld
-
+lazy from kactors.testing.raft.hosted.member import HostedProcess
+lazy from kactors.testing.raft.hosted.world import HostedWorld
 
 _TRACEBACKS_SHOWN: Final = 3
 

@@ -11,13 +11,11 @@ from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
 from pkgutil import iter_modules
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from kactors.programs.imports.module_space import is_private
 from kactors.testing.raft.errors import HarnessError
-
-if TYPE_CHECKING:
-    from kactors.programs.processes.process import Process
+lazy from kactors.programs.processes.process import Process
 
 #: Member ``n`` has this port plus ``n``.
 PORTS_FROM: Final = 7000

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current, outside_of_programs
@@ -39,9 +39,7 @@ from kactors.testing.raft.schedules.schedule import Effect, Kind
 from kactors.testing.raft.simulation.clocks import Clocks
 from kactors.testing.raft.simulation.machine import REGISTERS, number_of
 from kactors.testing.raft.simulation.process import Process
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.hosted.world import HostedWorld
+lazy from kactors.testing.raft.hosted.world import HostedWorld
 
 #: An answer within this time has waited neither for another member nor for the disk.
 _AT_ONCE_NS: Final = 50_000

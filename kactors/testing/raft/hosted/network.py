@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 import msgpack
@@ -27,9 +27,8 @@ from kactors.transport.latency import Bimodal
 from kactors.transport.link import ANY, LinkRule
 from kactors.transport.streams.sim.ports import is_loopback
 from kactors.transport.streams.sim.tcp_stack import TcpStack
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.hosted.world import HostedWorld
+lazy from kactors.programs.grpcio.descriptions import describe_packet
+lazy from kactors.testing.raft.hosted.world import HostedWorld
 
 #: The free ports of each host, which differ because the hosts share the loopback address.
 _FREE_PORTS: Final = 4000
@@ -84,8 +83,6 @@ def _grpc_text(data: bytes) -> str | None:
     """Describe a packet of gRPC; other Rafts are spared the import of protobuf and HTTP/2."""
     if "grpc" not in sys.modules:
         return None
-    from kactors.programs.grpcio.descriptions import describe_packet
-
     text = describe_packet(data, readable)
     return text and _printable(text)
 

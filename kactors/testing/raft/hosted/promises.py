@@ -14,14 +14,12 @@ a term, and has sent something or rested again.
 
 from collections import deque
 from enum import nonmember
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kactors.checking.raft_view import Role
 from kactors.checking.raft_violations import RaftCheck
 from kactors.testing.raft.hosted.state import State
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.hosted.member import HostedProcess
+lazy from kactors.testing.raft.hosted.member import HostedProcess
 
 #: Calls of `Promises.rest`, a tenth of an election timeout apart, after which all is saved.
 _RESTS: Final = 6

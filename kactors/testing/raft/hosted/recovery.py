@@ -5,7 +5,7 @@ reconnect, nor how many entries they send at a time, and TCP waits ever longer a
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.checking.raft_view import MemberView, members_text
 from kactors.testing.raft.adapters.protocol import Capability
@@ -14,10 +14,8 @@ from kactors.testing.raft.hosted.stacks import Stack, stacks_of, standstill
 from kactors.testing.raft.hosted.state import State
 from kactors.testing.raft.schedules.schedule import Calm
 from kactors.testing.raft.simulation.machine import REGISTERS
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.hosted.member import HostedProcess
-    from kactors.testing.raft.hosted.world import HostedWorld
+lazy from kactors.testing.raft.hosted.member import HostedProcess
+lazy from kactors.testing.raft.hosted.world import HostedWorld
 
 _TIMEOUTS: Final = 80
 #: A single member has no split votes. Many never elect themselves, which each hunt must find out.

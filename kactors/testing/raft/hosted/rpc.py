@@ -8,13 +8,11 @@ from concurrent.futures import Future
 from functools import partial, reduce
 from operator import attrgetter
 from types import FunctionType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kactors.testing.raft.hosted.glue import BadGlue
 from kactors.testing.raft.hosted.network import Packet
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.hosted.member import HostedProcess, Life
+lazy from kactors.testing.raft.hosted.member import HostedProcess, Life
 
 
 class _Copy(pickle.Pickler):

@@ -4,15 +4,13 @@ import asyncio
 import weakref
 from collections.abc import Iterator
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from kactors.checking.raft_view import members_text
 from kactors.interpreter.source_files import is_foreign
 from kactors.runtime.frames import awaiting, calling, is_users_module
 from kactors.search.error_locations import Line, lines_of, lines_text
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.hosted.world import HostedWorld
+lazy from kactors.testing.raft.hosted.world import HostedWorld
 
 Lines = tuple[Line, ...]
 

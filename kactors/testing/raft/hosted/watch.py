@@ -6,7 +6,7 @@ the role, the term or the vote, a shorter log, and what may be half of a compact
 member has come to rest. A change that a crash interrupts does not count at all.
 """
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kactors.checking.raft_view import MemberView, Role
 from kactors.checking.raft_violations import Invariant
@@ -16,9 +16,7 @@ from kactors.testing.raft.checks.coverage import Circumstance
 from kactors.testing.raft.hosted.evidence import Change
 from kactors.testing.raft.hosted.state import Entry, State, StateReader
 from kactors.testing.raft.simulation.world import Conduct
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.hosted.member import HostedProcess, Life
+lazy from kactors.testing.raft.hosted.member import HostedProcess, Life
 
 #: Longer than the steps of one update take, and shorter than any message.
 _REST_NS: Final = 50_000

@@ -7,7 +7,7 @@ import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, redirect_stderr, redirect_stdout, suppress
 from inspect import currentframe
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
@@ -31,9 +31,7 @@ from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Calm, Moment
 from kactors.testing.raft.simulation.machine import command
 from kactors.testing.raft.simulation.world import World
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.hosted.implementation import HostedRaft
+lazy from kactors.testing.raft.hosted.implementation import HostedRaft
 
 #: Steps with a packet, a sync or a new state, after which a run ends.
 _STEPS_MAX: Final = 100_000

@@ -2,7 +2,7 @@
 
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kactors.checking.raft_view import holds
 from kactors.testing.raft.adapters.pending import Pending
@@ -11,9 +11,7 @@ from kactors.testing.raft.adapters.traits import Trait
 from kactors.testing.raft.checks.rules import Rule
 from kactors.testing.raft.simulation.clients import Guarantee
 from kactors.testing.raft.simulation.machine import StateMachine, number_of
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.simulation.process import Process
+lazy from kactors.testing.raft.simulation.process import Process
 
 
 class Applier:

@@ -7,7 +7,7 @@ Every number is written only once, which makes the history easy to check; see
 from collections.abc import Container, Sequence
 from enum import nonmember
 from itertools import count
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import attrs
 
@@ -23,10 +23,8 @@ from kactors.testing.raft.checks.rules import Rule
 from kactors.testing.raft.schedules.dice import Dice, mix
 from kactors.testing.raft.simulation import requests
 from kactors.testing.raft.simulation.machine import REGISTERS, StateMachine, command, number_of
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.simulation.process import Process
-    from kactors.testing.raft.simulation.world import World
+lazy from kactors.testing.raft.simulation.process import Process
+lazy from kactors.testing.raft.simulation.world import World
 
 _MS = 1_000_000
 

@@ -1,11 +1,9 @@
 """The two clocks of a member's machine: a monotonic one, and a wall clock that can be set."""
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.testing.raft.schedules.schedule import Effect
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.simulation.world import World
+lazy from kactors.testing.raft.simulation.world import World
 
 #: The wall clock at the start of a run, so far from the monotonic one that a mix-up shows.
 EPOCH_NS: Final = 1_700_000_000 * 10**9

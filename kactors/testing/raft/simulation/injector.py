@@ -9,7 +9,6 @@ also rush the ticks or hold them up, as in a driver whose timers follow the wall
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from kactors.evidence.notice import Notice
 from kactors.testing.raft.schedules.dice import Dice
@@ -19,9 +18,7 @@ from kactors.testing.raft.simulation import requests
 from kactors.testing.raft.simulation.operator import Operator
 from kactors.testing.raft.simulation.process import Process
 from kactors.testing.raft.simulation.workload import WORKLOAD
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.simulation.world import World
+lazy from kactors.testing.raft.simulation.world import World
 
 _MS = 1_000_000
 #: A wall clock is set back by these multiples of a fault's span; real steps are often long.

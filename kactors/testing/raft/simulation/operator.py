@@ -3,15 +3,11 @@
 It only knows what a real operator could know: the leader's configuration.
 """
 
-from typing import TYPE_CHECKING
-
 from kactors.testing.raft.adapters.protocol import Capability, Change
 from kactors.testing.raft.simulation import requests
 from kactors.testing.raft.simulation.process import Process
-
-if TYPE_CHECKING:
-    from kactors.checking.raft_view import MemberView
-    from kactors.testing.raft.simulation.world import World
+lazy from kactors.checking.raft_view import MemberView
+lazy from kactors.testing.raft.simulation.world import World
 
 _MS = 1_000_000
 _MOST_MEMBERS = 8

@@ -7,7 +7,7 @@ any two of its steps.
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kactors.checking.raft_view import MemberView, Role, Vote
 from kactors.evidence.notice import as_warning
@@ -21,9 +21,7 @@ from kactors.testing.raft.schedules.schedule import Effect, Kind, Moment
 from kactors.testing.raft.simulation.applier import Applier
 from kactors.testing.raft.simulation.clocks import Clocks
 from kactors.testing.raft.simulation.machine import StateMachine
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.simulation.world import World
+lazy from kactors.testing.raft.simulation.world import World
 
 _MS = 1_000_000
 

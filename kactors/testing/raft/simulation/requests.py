@@ -4,16 +4,14 @@ Each function is an action for `kactors.testing.raft.simulation.process.Process.
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kactors.testing.raft.adapters.answers import Answer, CommandRefused, answer_in
 from kactors.testing.raft.adapters.pending import is_deferred, is_future, outcome_of
 from kactors.testing.raft.adapters.protocol import Change
 from kactors.testing.raft.checks.coverage import Circumstance
 from kactors.testing.raft.simulation.machine import number_of
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.simulation.process import Process
+lazy from kactors.testing.raft.simulation.process import Process
 
 
 def propose(process: "Process", data: bytes) -> bool:

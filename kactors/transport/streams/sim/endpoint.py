@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.transport.streams.base import (
     AddressInUse,
@@ -15,11 +15,9 @@ from kactors.transport.streams.base import (
 )
 from kactors.transport.streams.sim.flow import Segment, SegmentFlow, SegmentKind
 from kactors.transport.streams.sim.ports import EVERY, LOCAL, Binding
-
-if TYPE_CHECKING:
-    from kactors.transport.streams.sim.keepalive import Keepalive
-    from kactors.transport.streams.sim.routes import Route
-    from kactors.transport.streams.sim.tcp_stack import TcpStack
+lazy from kactors.transport.streams.sim.keepalive import Keepalive
+lazy from kactors.transport.streams.sim.routes import Route
+lazy from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 SEGMENT_BYTES: Final = 65_536
 """The largest segment: many packets, as network cards take them at one time."""

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.link import HELD
-
-if TYPE_CHECKING:
-    from kactors.transport.streams.sim.endpoint import Endpoint
-    from kactors.transport.streams.sim.tcp_stack import TcpStack
+lazy from kactors.transport.streams.sim.endpoint import Endpoint
+lazy from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 _KIND: Final = 66
 """The envelope kind under which links draw random numbers for probes."""

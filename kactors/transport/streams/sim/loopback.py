@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from kactors.transport.sim import EventScheduler
+lazy from kactors.transport.sim import EventScheduler
 
 
 class Loopback:

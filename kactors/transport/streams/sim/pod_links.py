@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection
 from itertools import pairwise
 from math import inf
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kactors.runtime import current_time, sleep
 from kactors.runtime.clock import NANOSECONDS
@@ -11,9 +11,7 @@ from kactors.transport.latency import Constant
 from kactors.transport.link import ANY, HELD, Delays, Link, LinkRule, LinkRules
 from kactors.transport.retransmission import pauses_ns
 from kactors.transport.streams.sim.flow import KIND
-
-if TYPE_CHECKING:
-    from kactors.transport.sim import EventScheduler
+lazy from kactors.transport.sim import EventScheduler
 
 #: Stands for all ends that no rule names. They share one link with a pod, and so its bandwidth.
 _OTHERS: Final = "(others)"

@@ -6,14 +6,12 @@ the address of the first packet, or drops the packet, as the kernel of a node do
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from kactors.runtime.clock import NANOSECONDS
 from kactors.transport.streams.sim.flow import CONNECT_GIVE_UP_SECONDS, CONNECT_RETRY_SECONDS
-
-if TYPE_CHECKING:
-    from kactors.transport.streams.sim.endpoint import Endpoint
-    from kactors.transport.streams.sim.tcp_stack import TcpStack
+lazy from kactors.transport.streams.sim.endpoint import Endpoint
+lazy from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 
 class Route(NamedTuple):

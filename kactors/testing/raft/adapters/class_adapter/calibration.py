@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Iterator
 from itertools import islice, repeat
 from statistics import mean
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from kactors.checking.raft_view import Role
 from kactors.testing.raft.adapters.class_adapter.clock import TimeSource
@@ -19,9 +19,7 @@ from kactors.testing.raft.schedules.dice import Dice
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.simulation.clocks import EPOCH_NS
 from kactors.testing.raft.simulation.machine import command
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.adapters.class_adapter.implementation import ClassRaft
+lazy from kactors.testing.raft.adapters.class_adapter.implementation import ClassRaft
 
 #: Calls of ``tick`` within which a member has to start an election.
 CALLS_MAX: Final = 20_000

@@ -8,7 +8,7 @@ from functools import partial
 from inspect import iscoroutine
 from operator import attrgetter
 from types import GeneratorType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import attrs
 
@@ -55,9 +55,7 @@ from kactors.testing.raft.adapters.pending import NO_ANSWERS, Pending, is_deferr
 from kactors.testing.raft.adapters.protocol import Command, Output, Seat
 from kactors.testing.raft.errors import EndlessMessages
 from kactors.testing.raft.simulation.clocks import EPOCH_NS
-
-if TYPE_CHECKING:
-    from kactors.testing.raft.adapters.class_adapter.implementation import ClassRaft
+lazy from kactors.testing.raft.adapters.class_adapter.implementation import ClassRaft
 
 #: The fields of a message, or of what a method returns.
 _RECIPIENT: Final = ("to", "dst", "dest", "target", "recipient", "receiver", "to_id", "destination")
