@@ -40,8 +40,6 @@ _INTEGER: Final = re.compile(
 _SIGNED_BINARY: Final = re.compile(r"0b([-+][01]+)")
 _FLOAT: Final = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
 _FRACTION: Final = re.compile(r"\.[0-9]+(_[0-9]+)*([eE][-+]?[0-9]+(_[0-9]+)*)?")
-_DECIMAL: Final = re.compile(r"[-+]?[1-9][0-9]*")
-_BASE_60: Final = re.compile(r"[1-9][0-9]*(:[0-5]?[0-9])+(\.[0-9]+)?")
 _DIGITS_MAX: Final = 20
 _NUMBERS: Final = frozenset("+-0123456789")
 
@@ -82,29 +80,6 @@ def resolve_plain(text: str) -> Any:
         number = int(match[1], 2)
         return number if -(2**63) <= number < 2**63 else text
     return text
-
-
-def resolve_exactly(text: str) -> Any:
-    """Return the value of a plain scalar in a file that no Go program reads.
-
-    It differs from `resolve_plain` where YAML 1.1, as PyYAML writes it, differs from Go's reader.
-
-    Example:
-        >>> [resolve_exactly(text) for text in ("y", "1.0", "1e-3", "1:30", "0x10")]
-        ['y', 1.0, 0.001, 90, 16]
-    """
-    if text in {"y", "Y", "n", "N"}:
-        return text
-    if _BASE_60.fullmatch(text):
-        total = 0
-        for part in text.split(":"):
-            total = total * 60 + resolve_exactly(part.removeprefix("0") or "0")
-        return total
-    if _DECIMAL.fullmatch(text):
-        return int(text)
-    value = resolve_plain(text)
-    is_whole_float = type(value) is int and not _INTEGER.fullmatch(text.replace("_", ""))
-    return float(value) if is_whole_float else value
 
 
 def _integer(sign: str, *digits: str | None) -> int | float | None:

@@ -8,6 +8,7 @@ import binascii
 import json
 import re
 from collections.abc import Iterator
+from math import isfinite
 from typing import Any, Final
 
 import attrs
@@ -22,7 +23,6 @@ from kactors.wire.plain_scalars import (
     MalformedDocument,
     Path,
     key_text,
-    resolve_exactly,
     resolve_plain,
     resolve_tagged,
 )
@@ -31,6 +31,8 @@ _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 _TAG: Final = "tag:yaml.org,2002:"
 _BLANK: Final = "\0 \t\r\n\x85\u2028\u2029"
 _TYPES: Final = ("int", "float", "bool", "null", "timestamp")
+#: The forms of JSON's numbers that YAML 1.1 takes for text, such as ``1e-3``.
+_EXPONENT: Final = re.compile(r"-?[0-9]+(\.[0-9]+)?[eE][-+]?[0-9]+")
 #: The parts of the text that PyYAML's own parser quotes in its errors; libyaml quotes none.
 _QUOTED: Final = re.compile(
     r""", but (?:found|got) .*|(?:(?<=character)|(?<=handle)) (['"]).*\1|'utf-8' codec.*"""
@@ -320,7 +322,7 @@ class _Builder:
         if event.value == "<<" and (plain or event.tag == f"{_TAG}merge"):
             self.frames[-1].key, self.frames[-1].merging = "<<", True
             return
-        if plain and self.exact and resolve_exactly(event.value) == event.value:
+        if self.exact:
             plain = False  # Go would turn the key y into true
         key = _key_of(event.value if plain else _scalar_value(event, plain, line), plain, line)
         if event.anchor:
@@ -391,7 +393,7 @@ def _scalar_value(event: Any, plain: bool, line: int, *, exact: bool = False) ->
     tag = (event.tag or "").removeprefix(_TAG)
     try:
         if plain:
-            return resolve_exactly(text) if exact else resolve_plain(text)
+            return _exact_value(text) if exact else resolve_plain(text)
         if tag == "binary":
             digits = text.replace("\r", "").replace("\n", "")
             return base64.b64decode(digits, validate=True).decode("utf-8", "replace")
@@ -403,3 +405,22 @@ def _scalar_value(event: Any, plain: bool, line: int, *, exact: bool = False) ->
     except ValueError as mismatch:
         problem = f"{mismatch}: change the tag or the value"
     raise MalformedDocument(problem, line, event.start_mark.column + 1)
+
+
+def _exact_value(text: str) -> Any:
+    """Return the value of a plain scalar as PyYAML reads it, but with all of JSON's numbers.
+
+    Example:
+        >>> [_exact_value(text) for text in ("y", "08", "1.0", "1e-3", "1:30", "2026-01-31")]
+        ['y', '08', 1.0, 0.001, 90, '2026-01-31']
+    """
+    if _EXPONENT.fullmatch(text) and isfinite(float(text)):  # our writer does not quote 1e+999
+        return float(text)
+    loader: Any = yaml.SafeLoader("")
+    tag = loader.resolve(yaml.ScalarNode, text, (True, False))  # the pair says: without quotes
+    if tag.removeprefix(_TAG) not in {"int", "float", "bool", "null"}:
+        return text
+    try:
+        return loader.construct_object(yaml.ScalarNode(tag, text))
+    except ValueError:  # such as 0x_, which has no digits
+        return text

@@ -1,6 +1,7 @@
 """Plans as YAML and JSON: there and back, and errors that name line, field and remedy."""
 
 import json
+import math
 import re
 
 import pytest
@@ -9,8 +10,11 @@ from hypothesis import strategies as st
 
 from kactors.faults import (
     FAULTS,
+    Crash,
+    Delivered,
     FaultPlan,
     SchemaError,
+    When,
     from_json,
     from_yaml,
     to_json,
@@ -78,11 +82,29 @@ def test_a_stored_plan_keeps_its_floats_and_a_host_named_y() -> None:
 
 @pytest.mark.parametrize(
     ("written", "seconds"),
-    [("1e-3", "0.001"), ("2e0", "2.0"), ("2", "2"), ("1:30", "90"), ("1:00.5", "60.5")],
+    [("1e-3", "0.001"), ("2e0", "2.0"), ("08", "8"), ("1:30", "90"), ("1:00.5", "60.5")],
 )
 def test_a_time_may_be_any_number_of_yaml(written: str, seconds: str) -> None:
     (crash,) = from_yaml(f"faults: [{{kind: Crash, host: a, start: {{at: {written}}}}}]").faults
     assert repr(crash) == f"Crash('a', start=At({seconds}))"
+
+
+@pytest.mark.parametrize("name", ["08", "0_8", "0o7", "+.5", "0x_", "2026-01-31"])
+def test_a_name_needs_no_quotes_if_it_is_text_in_yaml_1_1(name: str) -> None:
+    (crash,) = from_yaml(f"faults: [{{kind: Crash, host: {name}, start: {{at: 1}}}}]").faults
+    assert crash.hosts() == (name,)
+
+
+@pytest.mark.parametrize("value", ["1e3", "1e-3", "-1E310", "08", "0o7", "1:30", -0.0, math.inf])
+def test_a_written_plan_keeps_a_value_that_could_be_misread(value: str | float) -> None:
+    trigger = Delivered(tag=str(value), where={str(value): value})
+    plan = FaultPlan((Crash(str(value), start=When(trigger)),))
+    assert repr(from_yaml(to_yaml(plan))) == repr(plan)
+
+
+def test_a_key_that_looks_like_a_number_is_an_unknown_field() -> None:
+    with pytest.raises(SchemaError, match=r"has no '\.inf'"):
+        from_yaml("faults: []\n.inf: 1")
 
 
 def test_the_own_keys_of_a_fault_win_over_merged_ones() -> None:
