@@ -50,8 +50,11 @@ def decode_text(data: bytes, *, lenient: bool = False) -> str:
         raise _not_text(error, first_line=1) from None
 
 
-def text_blocks(stream: io.Reader[bytes]) -> Iterator[str]:
+def text_blocks(stream: io.Reader[bytes], *, may_be_cut: bool = False) -> Iterator[str]:
     """Yield the text of a stream in blocks, none of them empty. Every line end becomes a newline.
+
+    Args:
+        may_be_cut: whether the stream may end within a character, which is then left out.
 
     Raises:
         NotText: the bytes are not text.
@@ -62,7 +65,7 @@ def text_blocks(stream: io.Reader[bytes]) -> Iterator[str]:
     line = 1
     while True:
         try:
-            block = decoder.decode(data, final=not data)
+            block = decoder.decode(data, final=not data and not may_be_cut)
         except UnicodeDecodeError as error:
             raise _not_text(error, first_line=line) from None
         if block:

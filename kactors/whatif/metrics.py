@@ -160,7 +160,7 @@ def _total_requests(values: Mapping[Series, float]) -> float:
 
 
 def _read_metrics_file(file: Path) -> _Scrape:
-    text = plain_text(file.read_bytes(), str(file)).decode(errors="replace")
+    text = plain_text(file.read_bytes(), str(file)).decode()
     samples: dict[tuple[Series, str, str, object], float] = {}
     names: dict[tuple[str, str], str] = {}  # the one name that counts, by metric and server
     servers: set[str] = set()

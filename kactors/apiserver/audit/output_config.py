@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 
 from kactors.apiserver.errors import BadServerConfig
 from kactors.interpreter import classes
+from kactors.system.decoding import decode_text
 from kactors.wire.documents import MalformedDocument, read_documents
 lazy from kactors.transport.http.client import client_context
 
@@ -186,7 +187,7 @@ def _tls_context(cluster: dict[str, Any], user: dict[str, Any], folder: Path) ->
 def _authorization_headers(user: dict[str, Any], folder: Path) -> tuple[tuple[bytes, bytes], ...]:
     token = user.get("token") or ""
     if user.get("tokenFile"):
-        token = (folder / user["tokenFile"]).read_text().strip()
+        token = decode_text((folder / user["tokenFile"]).read_bytes()).strip()
     if token:
         return ((b"authorization", f"Bearer {token}".encode()),)
     if user.get("username"):

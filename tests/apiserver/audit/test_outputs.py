@@ -325,3 +325,9 @@ def test_a_client_shows_its_certificate_and_its_password(tmp_path: Path) -> None
     target = load_target(Path(path))
     assert target.tls is not None
     assert target.headers == ((b"authorization", b"Basic " + base64.b64encode(b"me:secret")),)
+
+
+def test_a_token_file_may_come_from_windows(tmp_path: Path) -> None:
+    (tmp_path / "token").write_bytes("secret\r\n".encode("utf-16"))
+    path = kubeconfig(tmp_path, token="", tokenFile="token")
+    assert load_target(Path(path)).headers == ((b"authorization", b"Bearer secret"),)

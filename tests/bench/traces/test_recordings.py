@@ -89,6 +89,14 @@ def test_a_recording_may_be_cut_off_anywhere_in_its_last_object(tmp_path):
         )
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_a_recording_may_be_cut_off_within_a_character(tmp_path, encoding):
+    pods, notes = read(tmp_path, (WATCHED + '{"note": "ä').encode(encoding)[:-1])
+
+    assert pods == PODS
+    assert "the last object is cut off" in notes
+
+
 @pytest.mark.parametrize(
     "bad", ["error: connection lost", "7", '{"kind": "Pod", "metadata": {"name": "x"}}']
 )

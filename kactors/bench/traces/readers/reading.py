@@ -69,7 +69,7 @@ class Reading(ExitStack):
             elif not start:
                 raise TraceError(f"{file}: the file is empty: give a file with pods or nodes")
             elif start.startswith(("{", "[")):
-                values = json_values(text_blocks(source), name, notes)
+                values = json_values(text_blocks(source, may_be_cut=True), name, notes)
                 yield from self._of_json(values, name, notes)
             elif start.startswith(("apiVersion:", "---")):
                 raise TraceError(
