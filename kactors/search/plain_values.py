@@ -11,6 +11,7 @@ from enum import Enum
 from functools import reduce
 from importlib import import_module
 from pathlib import Path
+from pkgutil import resolve_name
 from types import ModuleType
 from typing import Any, Final
 
@@ -25,6 +26,17 @@ _COLLECTIONS: Final[Mapping[str, Callable[[Any], Any]]] = {
     "frozenset": frozenset,
     "dict": dict,
     "bytes": bytes,
+}
+_RAFT: Final = "kactors.testing.raft"
+#: The modules that files of 0.2 name, with the present places of their classes.
+_MODULES_OF_0_2: Final = {
+    f"{_RAFT}.knobs": f"{_RAFT}.schedules.knobs",
+    f"{_RAFT}.schedule": f"{_RAFT}.schedules.schedule",
+}
+#: The classes whose fields differ between the releases, each with a function that takes any.
+_READERS: Final = {
+    f"{_RAFT}.schedules.schedule:Kind": f"{_RAFT}.saved_schedule:saved_kind",
+    f"{_RAFT}.schedules.schedule:Schedule": f"{_RAFT}.saved_schedule:schedule_without_texts",
 }
 
 
@@ -69,11 +81,21 @@ def from_plain_value(plain: Any, home: ModuleType) -> Any:
         if kind in _COLLECTIONS:
             return _COLLECTIONS[kind](from_plain_value(content, home))
         return Path(content) if kind == "path" else from_plain(plain["plan"])
-    module, _, name = plain["class"].partition(":")
+    create = _constructor_of(plain["class"], home)
+    return create(**{key: from_plain_value(field, home) for key, field in plain["fields"].items()})
+
+
+def _constructor_of(saved_name: str, home: ModuleType) -> Callable[..., Any]:
+    """Return the function that creates an instance of a class from its saved fields."""
+    module, _, name = saved_name.partition(":")
+    module = _MODULES_OF_0_2.get(module, module)
+    if reader := _READERS.get(f"{module}:{name}"):
+        read: Callable[..., Any] = resolve_name(reader)
+        return read
     cls: Any = reduce(getattr, name.split("."), import_module(module) if module else home)
     if not isinstance(cls, type) or _arguments_of(cls) is None:
-        raise TypeError(f"{plain['class']} is not a data class")
-    return cls(**{key: from_plain_value(field, home) for key, field in plain["fields"].items()})
+        raise TypeError(f"{saved_name} is not a data class")
+    return cls
 
 
 def _arguments_of(cls: type) -> list[tuple[str, str]] | None:

@@ -34,6 +34,14 @@ def test_the_failure_of_a_raft_has_its_faults_and_knobs(file):
     assert schedule.faults == (RaftFault(Kind.BOUNCE_ALL),)
 
 
+@each_stored("mutant.json")
+def test_the_schedule_that_has_found_a_mutant_finds_it_again(file):
+    fields, source, schedule = open_failure(file)
+    subject = source.subject()
+    assert len(schedule.faults) == len(fields["schedule"]["fields"]["faults"]) > 0
+    assert subject.signature(subject.run(schedule)) == fields["signature"]
+
+
 @each_stored("store.json")
 def test_the_failure_of_a_store_has_its_faults_and_clients(file):
     fields, source, schedule = open_failure(file)

@@ -53,6 +53,7 @@ write_raft() {
     kactors raft hunt --implementation forgetful_raft:Raft --runs 30 --jobs 1 --no-shrink
     keep raft.json replays/*.json
 }
+write_mutant() { kactors mutants --only vote-forgotten-at-restart --tries 1 --jobs 1; keep mutant.json replays/*.json; }
 write_store() { kactors store memory_store.py --fault bounce --runs 3 --jobs 1 --no-shrink; keep store.json replays/*.json; }
 write_maelstrom() {
     kactors maelstrom -w unique-ids --bin ./ids.py --node-count 1 --rate 20 --time-limit 10 \

@@ -30,9 +30,18 @@ _KINDS_UP_TO_0_4: Final = {
 }
 
 
-def saved_kind(name: str) -> Kind:
+def saved_kind(value: str) -> Kind:
     """Return the kind of fault that a file names."""
-    return _KINDS_UP_TO_0_4.get(name) or Kind(str(name).replace(" ", "-"))
+    return _KINDS_UP_TO_0_4.get(value) or Kind(str(value).replace(" ", "-"))
+
+
+def schedule_without_texts(**fields: Any) -> Schedule:
+    """Return the schedule in the file of a mutant or a `Subject`, for `search.plain_values`.
+
+    Such a file does not name the Raft whose run could show the ids of known texts.
+    """
+    fields.pop("known", None)
+    return Schedule(**fields)
 
 
 def read_schedule(fields: Mapping[str, Any], subject: RaftSubject, signature: str) -> Schedule:
