@@ -75,6 +75,7 @@ class BugHunt[T, RowT]:
     is_found: Callable[[RowT], bool]
     as_json: Callable[[Sequence[RowT]], Any]
     commands: dict[int, str] = attrs.field(factory=dict, init=False)
+    _groups: Sequence[Group] = attrs.field(default=(), init=False)
     _results: dict[int, T] = attrs.field(factory=dict, init=False)
 
     def run(
@@ -92,6 +93,7 @@ class BugHunt[T, RowT]:
             on_result: called whenever the table has changed.
             options: see `Runner.make_runs`.
         """
+        self._groups = groups
         places = {group: index for index, group in enumerate(groups)}
 
         def take(group: Group, result: T) -> None:
@@ -119,6 +121,13 @@ class BugHunt[T, RowT]:
     def count_found(self) -> int:
         """Return the number of bugs that were found."""
         return sum(map(self.is_found, self.table()))
+
+    def has_missed(self) -> bool:
+        """Return whether a bug was not found, although all its hunts have a result."""
+        names = [group.name for group in self._groups]
+        unfinished = {name for place, name in enumerate(names) if place not in self._results}
+        results = [one for place, one in self._results.items() if names[place] not in unfinished]
+        return not all(map(self.is_found, self.rows(results)))
 
     def campaign(self, *, complete: bool) -> Campaign:
         """Return the hunts as runs, which fail if they have missed their bug."""

@@ -154,6 +154,18 @@ def test_an_interrupt_shows_what_is_known(tmp_path: Path) -> None:
     assert [mutant["name"] for mutant in json.loads(file.read_text())["mutants"]] == ["toy-second"]
 
 
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.parametrize(("tries", "status"), [("1", 1), ("2", 3)])
+def test_a_bug_that_all_its_tries_have_missed_fails_despite_an_interrupt(tries, status) -> None:
+    command = [sys.executable, "-c", INTERRUPTIBLE, "mutants", *TOYS, "--tries", tries]
+    only = ["--only", "toy-blind", "--only", "toy-impatient"]
+
+    done = subprocess.run([*command, *only], cwd=ROOT, capture_output=True, text=True, check=False)
+
+    assert done.returncode == status, done.stderr
+
+
 def test_a_harness_that_fails_costs_nothing_that_was_found(tmp_path: Path) -> None:
     """Results are written first, then the bug of the harness is shown."""
     file = tmp_path / "partial.json"

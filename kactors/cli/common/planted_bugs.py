@@ -69,9 +69,9 @@ def hunt_bugs(
         echo(f"{count} of {bugs.total} {bugs.label}")
     if problem is not None:
         raise problem
-    if not complete:
-        return EXIT_STATUS["inconclusive"]
-    return EXIT_STATUS["held" if count == bugs.total else "violated"]
+    if bugs.has_missed():
+        return EXIT_STATUS["violated"]
+    return EXIT_STATUS["held" if complete and count == bugs.total else "inconclusive"]
 
 
 def _as_table(bugs: BugHunt[Any, Any]) -> Table:
