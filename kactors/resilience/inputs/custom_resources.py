@@ -219,10 +219,7 @@ class CustomResources:
         return [title_of(obj) for obj in self._without_operator if _has_template(obj)]
 
     def warnings(self) -> Iterator[Notice]:
-        """Yield the warning about the effects that are missing or guessed without operators.
-
-        It is a single one that begins with all resources, because users accept it by that text.
-        """
+        """Yield the warning about the effects that are missing or guessed without operators."""
         objects = self._without_operator
         products = [product for product in self.products if product.owner in objects]
         parts = [f"{_NO_OPERATOR}: {listed(map(title_of, objects))}"]
