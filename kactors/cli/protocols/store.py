@@ -141,7 +141,8 @@ def store(
         campaign, failed, search.runner.wall_s, is_hunt=is_hunt, measurements=source.measurements
     )
     shown = report.log_lines(outcome, whole=logs) if outcome and (logs or failed) else []
-    text = "\n".join((report.as_text(body, failed, judgement), *shown)) + failures_text(campaign)
+    summary = report.as_text(body, campaign, failed, judgement)
+    text = "\n".join((summary, *shown)) + failures_text(campaign)
     search.write(campaign, body, text, judgement)
     context.exit(judgement.exit_status)
 

@@ -108,7 +108,9 @@ def hunt_evidence(store: Store, campaign: Campaign, measurements: Measurements) 
     return evidence
 
 
-def as_text(body: dict[str, Any], failure: StoreOutcome | None, judgement: Judgement) -> str:
+def as_text(
+    body: dict[str, Any], campaign: Campaign, failure: StoreOutcome | None, judgement: Judgement
+) -> str:
     """Return the text for the JSON object of a hunt."""
     schedules = counted(body["schedules"], "schedule")
     promise = "other promise" if judgement.accepted_findings else "promise"
@@ -121,6 +123,8 @@ def as_text(body: dict[str, Any], failure: StoreOutcome | None, judgement: Judge
     lines += ["", f"Schedules: {body['schedules']}. Requests: {requests}."]
     if body["failover_s"] is not None:
         lines[-1] += f" A failover takes {body['failover_s']:g} s."
+    if tried := sorted(kind for kind, counts in campaign.faults.items() if counts.fired):
+        lines.append(f"Faults that were injected: {', '.join(tried)}.")
     return "\n".join(lines)
 
 

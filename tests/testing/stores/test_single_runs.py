@@ -77,7 +77,7 @@ def test_a_reboot_kills_the_members_of_a_store_without_sigterm(store, monkeypatc
     result = store("--schedule", "0", "--fault", "reboot")
 
     assert result.exit_code == 0, result.output
-    assert "Reboot" in result.output
+    assert "Faults that were injected: Reboot." in result.output
 
 
 def test_a_fault_that_needs_more_members_is_a_warning(store):
