@@ -57,7 +57,7 @@ def test_an_order_is_lost_until_the_worker_is_fixed(tmp_path, monkeypatch):
     broken, fixed = run("images.tar"), run("fixed.tar")
     shutil.rmtree(tmp_path, ignore_errors=True)  # half a gigabyte, which pytest would keep
 
-    assert broken["real_images"] == ["shop-postgres:15", "shop-redis:7", "shop:dev"]
+    assert broken["real_images"] == ["shop-postgres:dev", "shop-redis:dev", "shop:dev"]
     (violation,) = broken["violations"]
     assert re.search(r"get 'order-\d+' .* absent, .* between: Bounce", violation["text"])
     assert fixed["violations"] == []

@@ -1,6 +1,6 @@
 """Writes images.tar and fixed.tar from this machine's Debian packages, in place of Docker.
 
-apt-get install redis-server postgresql-15 python3-redis python3-pg8000
+apt-get install redis-server postgresql python3-redis python3-pg8000
 """
 
 import os
@@ -13,21 +13,35 @@ from pathlib import Path
 from kactors.cluster import Image, write_archive
 
 HERE = Path(__file__).parent
-PACKAGES = {
-    "shop": (
-        "python3-minimal", "python3.11-minimal", "libpython3.11-minimal", "libpython3.11-stdlib",
-        "python3-redis", "python3-async-timeout", "python3-deprecated", "python3-packaging",
-        "python3-wrapt", "python3-pg8000", "python3-six",
-    ),
-    "redis": ("redis-server", "redis-tools"),
-    "postgres": ("postgresql-15", "dash", "coreutils"),
-}  # fmt: skip
 UNUSED = re.compile(r"/usr/share/(doc|info|locale|man)|bitcode|llvmjit|/etc/")
 USERS = "root:x:0:0::/root:/bin/sh\ndatabase:x:999:999::/tmp:/bin/sh\n"
 
 
 def output_of(*command: str) -> str:
     return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+
+def files_of(package: str) -> list[str]:
+    """Return the files of a Debian package; none if it is not installed."""
+    return output_of("dpkg-query", "--listfiles", package).splitlines()
+
+
+def with_python_dependencies(*packages: str) -> list[str]:
+    """Return packages with the parts of Python that they need in this release of Debian."""
+    found = list(packages)
+    for package in found:  # the list grows meanwhile
+        depends = output_of("dpkg-query", "--show", "-f", "${Pre-Depends} ${Depends}", package)
+        for name in re.findall(r"(?:lib)?python3[\w.-]*", depends):
+            if name not in found and files_of(name):
+                found.append(name)
+    return found
+
+
+def newest_postgresql() -> str:
+    """Return the package of the server that build.sh uses."""
+    servers = Path("/usr/lib/postgresql").glob("*/bin/initdb")
+    releases = [int(server.parents[1].name) for server in servers]
+    return f"postgresql-{max(releases)}" if releases else "postgresql"
 
 
 def copy(path: Path, root: Path) -> None:
@@ -40,10 +54,11 @@ def copy(path: Path, root: Path) -> None:
         if path.is_symlink():
             copy(path.parent / path.readlink(), root)
         elif path.suffix == ".py":
-            copy(path.parent / "__pycache__" / f"{path.stem}.cpython-311.pyc", root)
+            for compiled in path.parent.glob(f"__pycache__/{path.stem}.cpython-3??.pyc"):
+                copy(compiled, root)
 
 
-def lay_out(root: Path, packages: tuple[str, ...]) -> None:
+def lay_out(root: Path, packages: list[str]) -> None:
     """Make a root file system with the files of installed packages, and their libraries."""
     for name in ("bin", "lib", "lib64"):
         (root / "usr" / name).mkdir(parents=True)
@@ -54,7 +69,7 @@ def lay_out(root: Path, packages: tuple[str, ...]) -> None:
     (root / "etc/passwd").write_text(USERS)
     names = ["/etc/ld.so.cache"]  # by which programs find libraries outside the usual folders
     for package in packages:
-        listed = output_of("dpkg-query", "--listfiles", package).splitlines()
+        listed = files_of(package)
         if not listed:
             raise SystemExit(f"The Debian package {package} is not installed.")
         names += [name for name in listed if not UNUSED.search(name) and Path(name).is_file()]
@@ -75,11 +90,12 @@ def empty_database(target: Path) -> None:
 
 def main() -> None:
     if shutil.which("dpkg-query") is None:
-        raise SystemExit("dpkg is not installed: this script needs Debian 12.")
+        raise SystemExit("dpkg is not installed: this script needs Debian.")
     with tempfile.TemporaryDirectory() as folder:
-        shop, redis, postgres = (Path(folder, name) for name in PACKAGES)
-        for root in (shop, redis, postgres):
-            lay_out(root, PACKAGES[root.name])
+        shop, redis, postgres = (Path(folder, name) for name in ("shop", "redis", "postgres"))
+        lay_out(shop, with_python_dependencies("python3-redis", "python3-pg8000"))
+        lay_out(redis, ["redis-server", "redis-tools"])
+        lay_out(postgres, [newest_postgresql(), "dash", "coreutils"])
         shutil.copytree(HERE / "app", shop / "app")
         shutil.copytree(HERE / "postgres", postgres / "app")
         empty_database(postgres / "app/empty")
@@ -87,8 +103,8 @@ def main() -> None:
         python = {"entrypoint": ["python3", "-u"], "directory": "/app"}
         images = [
             Image(names=["shop:dev"], root=shop, user="999", **python),
-            Image(names=["shop-redis:7"], root=redis, user="999", entrypoint=["redis-server"]),
-            Image(names=["shop-postgres:15"], root=postgres, user="999", entrypoint=start),
+            Image(names=["shop-redis:dev"], root=redis, user="999", entrypoint=["redis-server"]),
+            Image(names=["shop-postgres:dev"], root=postgres, user="999", entrypoint=start),
         ]
         write_archive("images.tar", images)
         shutil.copy(HERE / "fixed/worker.py", shop / "app")

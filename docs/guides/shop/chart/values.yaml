@@ -5,10 +5,10 @@ services:
   worker: {}
 stores:
   redis:
-    image: shop-redis:7
+    image: shop-redis:dev
     port: 6379
     args: [--dir, /data, --protected-mode, "no", --appendonly, "yes", --appendfsync, always, --hz, "1"]
   postgres:
-    image: shop-postgres:15
+    image: shop-postgres:dev
     port: 5432
     args: []

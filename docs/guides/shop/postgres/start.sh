@@ -8,4 +8,4 @@ if [ ! -d /data/db ]; then
   sync
 fi
 chmod 700 /data/db
-exec /usr/lib/postgresql/15/bin/postgres -D /data/db -h '*' -k /tmp -c hba_file=/app/pg_hba.conf -c jit=off
+exec /usr/lib/postgresql/*/bin/postgres -D /data/db -h '*' -k /tmp -c hba_file=/app/pg_hba.conf -c jit=off
