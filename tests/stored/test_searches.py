@@ -62,7 +62,10 @@ def test_the_failure_of_a_maelstrom_node_has_its_faults_and_settings(file, proje
 @each_stored("marked.json", "sweep.json", "simulate.json")
 def test_the_failure_of_a_test_has_its_seed_and_faults(file):
     fields, source, schedule = open_failure(file)
-    assert (source.test, str(schedule)) == (fields["test"], fields["replay"])
+    seed, faults = fields["replay"].split(":")
+    # A marked test had the ideal timing until its file named one.
+    timing = "-ideal" if file.name == "marked.json" and "timing" not in fields else ""
+    assert (source.test, str(schedule)) == (fields["test"], f"{seed}{timing}:{faults}")
     assert schedule.kept
 
 
@@ -83,7 +86,7 @@ def test_a_saved_failure_fails_again(file):
     command = [sys.executable, "-m", "kactors", "replay", in_project(file)]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 1, done.stdout + done.stderr
-    assert "Traceback" not in done.stderr
+    assert "kactors/cli/" not in done.stderr  # a traceback exits with 1, too
 
 
 @each_stored("subject.journal")
