@@ -8,7 +8,9 @@ Seconds may be given as a duration, such as ``1m30s``.
 import json
 import re
 import warnings
+from collections import Counter
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from difflib import get_close_matches
 from enum import Enum
 from typing import Any
@@ -24,7 +26,7 @@ from kactors.faults.fault import KIND_MODULES, KINDS, Fault
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import TRIGGERS, At, For, Messages, Until, When
 from kactors.transport.latency import LATENCIES
-from kactors.wire.documents import Document, MalformedDocument, read_documents
+from kactors.wire.documents import MalformedDocument, read_documents
 from kactors.wire.yaml_writer import yaml_text
 
 #: The classes of all faults.
@@ -198,7 +200,15 @@ def from_yaml(text: str) -> FaultPlan:
     Raises:
         SchemaError: the text is not a valid plan; the message contains the line and the field.
     """
-    return _read_plan(text)
+    # Values must stay exact: 1 instead of 1.0 would give a fault other random numbers.
+    try:
+        documents = list(read_documents(text, exact=True))
+    except MalformedDocument as exc:
+        raise SchemaError(exc.problem, line=exc.line) from None
+    if len(documents) > 1:
+        problem = "a fault plan is one document: put all faults into one list"
+        raise SchemaError(problem, line=documents[1].line)
+    return _plan_of(documents[0].value if documents else None, text)
 
 
 def to_json(plan: FaultPlan) -> str:
@@ -212,35 +222,39 @@ def from_json(text: str) -> FaultPlan:
     Raises:
         SchemaError: the text is not a valid plan; the message contains the line and the field.
     """
-    repeated: list[tuple[int, str]] = []
-    # In JSON a tab is only white space, but YAML does not allow it everywhere.
-    plan = _read_plan(text.replace("\t", " "), repeated)
-    for _line, key in repeated:
-        problem = f"a fault plan repeats the key {key!r}, and only the last counts: keep one"
-        warning = Notice("ignored-input", problem, input=key, of="fault-plan")
-        warnings.warn(UntestedWarning(warning), stacklevel=2)
-    return plan
+    try:
+        plain = json.loads(text.removeprefix("\ufeff"), object_pairs_hook=_json_object)
+    except json.JSONDecodeError as exc:
+        raise SchemaError(f"this is not JSON ({exc.msg}): correct it", line=exc.lineno) from exc
+    except RecursionError as exc:
+        raise SchemaError("this is nested too deeply for a fault plan: flatten it") from exc
+    return _plan_of(plain, text)
 
 
-def _read_plan(text: str, repeated: list[tuple[int, str]] | None = None) -> FaultPlan:
-    # Values must stay exact: 1 instead of 1.0 would give a fault other random numbers.
+def _json_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    for key, count in Counter(key for key, _ in pairs).items():
+        if count > 1:
+            problem = f"a fault plan repeats the key {key!r}, and only the last counts: keep one"
+            warning = Notice("ignored-input", problem, input=key, of="fault-plan")
+            warnings.warn(UntestedWarning(warning), stacklevel=1)
+    return dict(pairs)
+
+
+def _plan_of(plain: Any, text: str) -> FaultPlan:
+    """Return the plan for the values of a text; an error names its line in that text."""
     try:
-        documents = list(read_documents(text, repeated, exact=True))
-    except MalformedDocument as exc:
-        raise SchemaError(exc.problem, line=exc.line) from None
-    if len(documents) > 1:
-        problem = "a fault plan is one document: put all faults into one list"
-        raise SchemaError(problem, line=documents[1].line)
-    document = documents[0] if documents else Document(None)
-    try:
-        return from_plain(document.value)
+        return from_plain(plain)
     except SchemaError as exc:
-        line = _line_of(document, exc.path)
+        line = _line_of(text, exc.path)
         raise SchemaError(exc.problem, path=exc.path, line=line) from exc.__cause__
 
 
-def _line_of(document: Document, path: str) -> int | None:
+def _line_of(text: str, path: str) -> int | None:
     """Return the line on which the part at ``path`` begins, or that of the nearest part above."""
     keys = tuple(int(key) if key.isdecimal() else key for key in re.findall(r"[^.\[\]]+", path))
-    lines = (document.lines.get(keys[:depth]) for depth in range(len(keys), -1, -1))
-    return next(filter(None, lines), None)
+    with suppress(MalformedDocument):
+        # JSON is YAML, near enough for lines, once its tabs are spaces.
+        for document in read_documents(text.replace("\t", " "), repeated=[], exact=True):
+            lines = (document.lines.get(keys[:depth]) for depth in range(len(keys), -1, -1))
+            return next(filter(None, lines), None)
+    return None

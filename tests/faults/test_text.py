@@ -100,6 +100,7 @@ def test_a_written_plan_keeps_a_value_that_could_be_misread(value: str | float) 
     trigger = Delivered(tag=str(value), where={str(value): value})
     plan = FaultPlan((Crash(str(value), start=When(trigger)),))
     assert repr(from_yaml(to_yaml(plan))) == repr(plan)
+    assert repr(from_json(to_json(plan))) == repr(plan)
 
 
 def test_a_key_that_looks_like_a_number_is_an_unknown_field() -> None:
@@ -192,13 +193,13 @@ def test_yaml_that_is_no_plan_is_explained(text: str, says: str) -> None:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("{", "the text ends too early"),
+        ("{", "line 1: this is not JSON (Expecting property name enclosed in double quotes)"),
         (
             '{"faults": [\n{"kind": "Crash",\n "hos": "a"}]}',
             "line 3, faults[0].hos: a Crash has no",
         ),
-        ("[" * 100_000, "nest"),
-        ('{"faults": "\\ud83d"}\t', "faults: found '\ufffd': give a list"),
+        ("[" * 100_000, "this is nested too deeply for a fault plan: flatten it"),
+        ('{"faults": "\\ud83d"}\t', "faults: found '\\ud83d': give a list"),
     ],
 )
 def test_json_that_is_no_plan_is_explained(text: str, says: str) -> None:
