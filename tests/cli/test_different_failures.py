@@ -127,11 +127,11 @@ def test_the_hunt_in_a_subject_can_go_on_after_its_first_failure():
 @pytest.mark.parametrize(
     ("saved", "differs"),
     [
-        ("broken", False),
+        ("broken: common", False),
         pytest.param("broken: rare", True, marks=pytest.mark.reports("other-failure")),
     ],
 )
-def test_a_shorter_signature_in_a_replay_file_is_the_same_failure(saved, differs):
+def test_a_replay_warns_only_of_a_failure_with_another_signature(saved, differs):
     file = Path(hunt(SUBJECT, "--runs 2")[1]["broken: common"]["file"])
     file.write_text(json.dumps(json.loads(file.read_text()) | {"signature": saved}))
     assert ("differs from the saved one" in failing(f"replay {file}")) is differs

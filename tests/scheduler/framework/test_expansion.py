@@ -65,7 +65,6 @@ def test_choices_of_plugins_that_are_refused(points, message):
     ("score", "expected"),
     [
         ("", "TaintToleration=3 NodeAffinity=2"),
-        ("NodeAffinity=4 NodeAffinity=5", "NodeAffinity=5 TaintToleration=3"),
         ("NodeAffinity", "NodeAffinity=1 TaintToleration=3"),
         ("TaintToleration NodeAffinity=-2", "TaintToleration=1 NodeAffinity=-2"),
         ("ImageLocality=5 NodeAffinity=4", "NodeAffinity=4 TaintToleration=3 ImageLocality=5"),

@@ -3,7 +3,6 @@
 import linecache
 import socket
 import sys
-from types import SimpleNamespace
 from unittest.mock import MagicMock, Mock
 
 import pytest
@@ -119,8 +118,7 @@ def test_the_warm_up_is_a_run_without_faults():
 
 @pytest.mark.parametrize(("call", "text"), [("Get", "`Get`"), ("", "control frames of HTTP/2")])
 def test_packets_are_read_as_grpc_only_if_that_is_imported(call, text, monkeypatch):
-    descriptions = SimpleNamespace(describe_packet=lambda *_: call)
-    monkeypatch.setitem(sys.modules, "kactors.programs.grpcio.descriptions", descriptions)
+    monkeypatch.setattr("kactors.testing.sweeps.timeline.describe_packet", lambda *_: call)
     operation = Operation("send", "a", "b", b"data", "tcp")
 
     monkeypatch.setitem(sys.modules, "grpc", Mock())
