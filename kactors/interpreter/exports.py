@@ -14,7 +14,7 @@ def declare_exports(namespace: dict[str, Any], *, like: ModuleType | None = None
         like: a package whose names are exported, too. ``lazy`` does not allow ``import *``.
     """
     if like is not None:
-        namespace.update({name: vars(like)[name] for name in like.__all__})
+        namespace.update({name: vars(like)[name] for name in exported_names(like)})
     namespace["__all__"] = sorted(
         name
         for name, value in namespace.items()
@@ -22,3 +22,9 @@ def declare_exports(namespace: dict[str, Any], *, like: ModuleType | None = None
         and not isinstance(value, ModuleType)
         and name not in {"TYPE_CHECKING", declare_exports.__name__}
     )
+
+
+def exported_names(package: ModuleType) -> list[str]:
+    """Return the ``__all__`` of a public module, which type checkers do not see."""
+    names: list[str] = vars(package)["__all__"]
+    return names

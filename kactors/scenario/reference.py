@@ -20,6 +20,7 @@ from kactors.api.behaviour_annotations import POD_KEYS, POD_TEXTS
 from kactors.cluster.knobs import KNOBS, Knob
 from kactors.faults.when import TRIGGERS
 from kactors.interpreter import classes
+from kactors.interpreter.exports import exported_names
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.reference_texts import BEHAVIOURS, EVERYWHERE, EXAMPLES, OTHERWISE, WORDS
 from kactors.scenario.script.steps import ScriptStep
@@ -96,7 +97,7 @@ _UNITS: Final = (
 
 def public_subclasses(*bases: type) -> Iterator[tuple[str, Any]]:
     """Yield the concrete subclasses that scenarios can import, with their names."""
-    for name in sorted(names.__all__, key=str.lower):
+    for name in sorted(exported_names(names), key=str.lower):
         value = vars(names)[name]  # steps and predicates are not lazy, and others need not load
         is_subclass = isinstance(value, type) and issubclass(value, bases)
         if is_subclass and not inspect.isabstract(value):

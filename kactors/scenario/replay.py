@@ -20,6 +20,7 @@ import kactors.scenario
 from kactors.cluster.custom_components import CustomProgram
 from kactors.cluster.topology import Topology
 from kactors.console.terminal_text import printable
+from kactors.interpreter.exports import exported_names
 from kactors.scenario.build import build_id
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import LoadedScenario, modules_beside
@@ -75,7 +76,7 @@ def replay_source(
         or (field.name == "images" and scenario.image_paths)
         or f"\n    {field.name}=" in earlier_end  # that end is replaced
     }
-    known = set(kactors.scenario.__all__)  # other names are the file's own
+    known = set(exported_names(kactors.scenario))  # other names are the file's own
     symbols = symtable(original, str(loaded.path), "exec")
     # The end must not import a name that the file has given to a class or a function of its own.
     shadowed = known & {child.get_name() for child in symbols.get_children()}

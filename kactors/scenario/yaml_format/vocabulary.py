@@ -21,6 +21,7 @@ from kactors.api.objects import Object
 from kactors.faults.fault import KINDS
 from kactors.faults.when import TRIGGERS
 from kactors.interpreter import classes
+from kactors.interpreter.exports import exported_names
 from kactors.scenario import reference
 from kactors.scenario.earlier_spellings import translated_faults
 from kactors.scenario.load.kinds import Load
@@ -217,7 +218,7 @@ class _Faults(Form):
 
     def __init__(self) -> None:
         self._others = (names.cut_zone, names.expired_certificate, names.Storm)
-        known = (*faults.__all__, *(kind.__name__ for kind in self._others))
+        known = (*exported_names(faults), *(kind.__name__ for kind in self._others))
         self._names = {folded(key_of(name)): name for name in known}
         self.kinds = OneOf("fault", lambda: (*names.FAULTS, *self._others), _record, self._find)
 

@@ -297,5 +297,5 @@ def use_stand_ins(patch):
     patch.setattr("kactors.bench.run.EndToEndRun", _announcing(EndToEndRun))
     patch.setattr("kactors.scenario.corpus.planted_bugs.REPLAYS", 0)
     patch.setattr("kactors.scenario.corpus.campaign.RUNS_MAX", 2)
-    contender = "kactors.bench.command.traces.ExternalContender"
+    contender = "kactors.bench.traces.simulation.external_replay.ExternalContender"
     patch.setattr(f"{contender}.replay", _replay_externally)
