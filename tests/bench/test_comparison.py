@@ -46,7 +46,7 @@ def test_the_chance_is_that_of_all_orders() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("rounds", [2, 3, 6])
+@pytest.mark.parametrize("rounds", [2, 3, pytest.param(6, marks=pytest.mark.nightly)])
 def test_the_interval_of_a_ratio_contains_the_truth_in_95_of_100_tries(rounds):
     noise = np.random.default_rng(rounds).lognormal(0, 0.1, (600, 2, rounds))
     intervals = [Ratio.of(first, 1.2 * second).interval for first, second in noise]

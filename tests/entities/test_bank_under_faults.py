@@ -327,7 +327,7 @@ def check_plan(seed, plan):
 
 # The nightly run draws new examples for each part. In one test, they would come near the timeout.
 @pytest.mark.parametrize("part", range(usually(1, nightly=4)))
-@settings(max_examples=usually(8, nightly=500))
+@settings(max_examples=usually(3, nightly=500))
 @given(seeds(), plans())
 def test_the_bank_is_right_under_all_kinds_of_faults(part, seed, plan):
     check_plan(seed, plan)

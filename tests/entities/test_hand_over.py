@@ -46,7 +46,7 @@ def test_a_slow_handler_runs_once_and_delays_no_other_entity(host):
     assert runs == [host]
 
 
-@pytest.mark.parametrize("seconds", [0.3, 5])
+@pytest.mark.parametrize("seconds", [0.3, pytest.param(5, marks=pytest.mark.nightly)])
 @pytest.mark.parametrize("host", HOSTS)
 def test_an_idle_client_has_heard_that_a_host_is_gone(host, seconds):
     site = Site()

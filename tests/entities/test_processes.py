@@ -132,7 +132,9 @@ async def story(table, other_table, backup, hosts):
     return gaps[0], load.acknowledged.total()
 
 
-@pytest.mark.parametrize("first_store", ["built-in", "PostgreSQL"])
+@pytest.mark.parametrize(
+    "first_store", [pytest.param("built-in", marks=pytest.mark.nightly), "PostgreSQL"]
+)
 def test_no_coin_is_lost_by_restarts_kills_or_a_move_to_the_other_store(
     first_store, server, tmp_path
 ):

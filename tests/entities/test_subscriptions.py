@@ -45,7 +45,15 @@ def test_a_subscription_begins_after_a_number_or_now(after, skipped):
     assert events == [(1, "a"), (2, Note("b")), (3, {"after": 2})][skipped:]
 
 
-@pytest.mark.parametrize("fault", [Bounce, Isolate, Pause, Reboot])
+@pytest.mark.parametrize(
+    "fault",
+    [
+        Bounce,
+        Isolate,
+        pytest.param(Pause, marks=pytest.mark.nightly),
+        pytest.param(Reboot, marks=pytest.mark.nightly),
+    ],
+)
 def test_a_subscription_follows_an_entity_to_another_host_and_back(fault):
     site = Site(Scripted)
     site.world.inject(fault(site.host_of(), start=At(1), end=For(6)))

@@ -115,7 +115,7 @@ def test_listening_does_not_change_the_digest_of_actors_and_python_programs(sort
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("timing", ["varied", "stalls"])
+@pytest.mark.parametrize("timing", [pytest.param("varied", marks=pytest.mark.nightly), "stalls"])
 @for_seeds(range(usually(1, nightly=10)))
 def test_a_crash_prevents_the_operation_and_all_later_ones_and_no_earlier_one(sort, seed, timing):
     for start, before in starts(sort):

@@ -64,7 +64,7 @@ def test_the_fixes_work(examples: tuple[Any, Any]) -> None:
     for example in examples:
         example()
     with (
-        called_with(runs=usually(20, nightly=200)),
+        called_with(runs=usually(3, nightly=200)),
         pytest.warns(UntestedWarning, match="not tried"),
     ):
         runpy.run_path("test_sweep.py")["test_each_ticket_is_charged_once"]()

@@ -69,7 +69,17 @@ def test_images_in_use_stay_beyond_the_limit(tmp_path, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "pattern", ["*/usr/base", "*/usr", "*/app", "*.contents", "*.json", "*.use", "*", ".."]
+    "pattern",
+    [
+        "*/usr/base",
+        "*/usr",
+        pytest.param("*/app", marks=pytest.mark.nightly),
+        "*.contents",
+        "*.json",
+        "*.use",
+        "*",
+        pytest.param("..", marks=pytest.mark.nightly),
+    ],
 )
 def test_an_image_is_complete_again_after_any_part_of_the_cache_was_deleted(tmp_path, pattern):
     load_images(archive(tmp_path, "app"))

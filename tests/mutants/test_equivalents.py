@@ -34,7 +34,9 @@ ACKNOWLEDGE = Edit(
 )
 
 
-@pytest.mark.parametrize("edit", [COMMIT, ACKNOWLEDGE], ids=["row 14", "row 15"])
+@pytest.mark.parametrize(
+    "edit", [COMMIT, pytest.param(ACKNOWLEDGE, marks=pytest.mark.nightly)], ids=["row 14", "row 15"]
+)
 def test_what_is_equivalent_survives(edit: Edit) -> None:
     """Storms with their calms find nothing."""
     with edited(edit)():

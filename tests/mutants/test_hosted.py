@@ -53,7 +53,7 @@ LATE_ANSWERS = {
 }
 
 
-@pytest.mark.parametrize("name", LATE_ANSWERS)
+@pytest.mark.parametrize("name", usually(list(LATE_ANSWERS)[:2], nightly=LATE_ANSWERS))
 def test_late_answers_reveal_a_mutant(name):
     number, rule = LATE_ANSWERS[name]
     server = load_implementation(SERVER)
@@ -89,7 +89,7 @@ SUCCESSIONS = {
 }
 
 
-@pytest.mark.parametrize("mistake", SUCCESSIONS)
+@pytest.mark.parametrize("mistake", usually(list(SUCCESSIONS)[:1], nightly=SUCCESSIONS))
 def test_a_change_of_leaders_reveals_a_mistake(mistake):
     edit, number, rule = SUCCESSIONS[mistake]
     server = load_implementation(SERVER)
@@ -112,7 +112,7 @@ def test_a_leader_that_repeats_lost_entries_only_with_the_next_write_fails_a_qui
     assert run(schedule, server).violation is None
 
 
-@pytest.mark.parametrize("number", [861, 1907])
+@pytest.mark.parametrize("number", [861, pytest.param(1907, marks=pytest.mark.nightly)])
 def test_a_quiet_end_checks_the_successor_of_a_leader_that_is_about_to_step_down(number):
     server = load_implementation(SERVER)
 

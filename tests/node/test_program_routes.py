@@ -172,7 +172,7 @@ def test_policies_hold_for_both_ends_but_not_for_the_node(network):
 FROM_CLIENT = {"from": [{"podSelector": {"matchLabels": {"app": "client"}}}]}
 
 
-@pytest.mark.parametrize("page", ["", "/"])
+@pytest.mark.parametrize("page", [pytest.param("", marks=pytest.mark.nightly), "/"])
 @pytest.mark.parametrize(
     ("source", "target", "port", "allowed"),
     [

@@ -126,7 +126,14 @@ def test_a_change_after_which_the_operator_adds_to_the_spec_is_named_and_spoils_
     [
         ("remembers expects", "deleted", "the operator crashes", "Service w is deleted", "start"),
         ("expires", "port-set", "the operator crashes", "nothing is changed", "expired"),
-        ("forces", "port-set", "an invariant is violated", "spec.service.port = 31002", "twice"),
+        pytest.param(
+            "forces",
+            "port-set",
+            "an invariant is violated",
+            "spec.service.port = 31002",
+            "twice",
+            marks=pytest.mark.nightly,
+        ),
     ],
 )
 def test_a_violation_is_a_finding_in_whichever_run_it_comes(bugs, workload, headline, cause, words):

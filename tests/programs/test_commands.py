@@ -64,7 +64,9 @@ def test_only_leading_words_set_variables() -> None:
 @pytest.mark.slow
 @needs_executables
 @pytest.mark.parametrize("prefix", ["", "env "])
-@pytest.mark.parametrize("directory", ["app", "{project}/app", "../elsewhere"])
+@pytest.mark.parametrize(
+    "directory", ["app", pytest.param("{project}/app", marks=pytest.mark.nightly), "../elsewhere"]
+)
 def test_a_command_has_its_variables_and_its_directory(
     world: World, project: Path, prefix: str, directory: str
 ) -> None:

@@ -80,11 +80,11 @@ def result_of(function: Callable[[], Any], kind: str = "program", seed: int = 1)
     ("kind", "value"),
     [
         ("plain", "uuid.uuid4()"),
-        ("plain", "time.time()"),
-        ("loop", "random.random()"),
+        pytest.param("plain", "time.time()", marks=pytest.mark.nightly),
+        pytest.param("loop", "random.random()", marks=pytest.mark.nightly),
         ("loop", "socket.gethostname()"),
         ("program", "time.monotonic()"),
-        ("program", "os.uname().nodename"),
+        pytest.param("program", "os.uname().nodename", marks=pytest.mark.nightly),
     ],
 )
 def test_a_library_keeps_no_value_of_an_earlier_world(

@@ -52,7 +52,7 @@ def test_no_mock_is_called_by_the_simulation_or_changes_its_result(folder: Path)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("style", mocking.STYLES)
+@pytest.mark.parametrize("style", usually(mocking.STYLES[:2], nightly=mocking.STYLES))
 @pytest.mark.parametrize("group", range(GROUPS))
 def test_mocks_around_the_first_simulation_leave_every_patch_in_place(
     folder: Path, style: str, group: int

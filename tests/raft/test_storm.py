@@ -16,7 +16,7 @@ from tests.seeds import usually
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("first", range(0, usually(120, nightly=450), 30))
+@pytest.mark.parametrize("first", range(0, usually(60, nightly=450), 30))
 def test_storms_are_survived(first: int) -> None:
     committed = leaders = 0
 

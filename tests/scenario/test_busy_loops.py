@@ -33,7 +33,15 @@ def test_calls_without_a_pause_are_a_loop_in_spite_of_rare_delays(objects):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("objects", "pause_ms"), [(1, 10), (1, 18), (5, 20), (20, 50), (300, 100), (1000, 1000)]
+    ("objects", "pause_ms"),
+    [
+        (1, 10),
+        pytest.param(1, 18, marks=pytest.mark.nightly),
+        pytest.param(5, 20, marks=pytest.mark.nightly),
+        (20, 50),
+        pytest.param(300, 100, marks=pytest.mark.nightly),
+        (1000, 1000),
+    ],
 )
 def test_rounds_of_calls_with_a_pause_between_them_are_no_loop(objects, pause_ms):
     assert not is_loop(lambda n: n % objects, lambda n: pause_ms * (n % objects == 0))

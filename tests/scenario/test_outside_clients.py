@@ -24,6 +24,7 @@ from kactors.scenario.report.answer import disturbances_of
 from kactors.scenario.runner.run import run
 from tests.scenario.shared_starts import branched
 from tests.scenario.tiny import quick
+from tests.seeds import usually
 
 DRAIN = (Drain("n1", at_s=2),)
 ROLLOUT = (SetImage("web", image="web:2", at_s=2),)
@@ -113,7 +114,7 @@ def test_only_the_links_of_the_outside_host_can_fail():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(usually(2, nightly=4)))
 def test_an_open_connection_needs_the_node_at_which_it_has_entered(seed):
     """The first connection enters at n1, and the seed chooses its pod."""
     scenario = balanced("Cluster", faults=down("n1"), calls=outside(keep_alive=True), goals=())

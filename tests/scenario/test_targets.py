@@ -349,7 +349,11 @@ def test_a_cut_of_a_kubelet_makes_its_node_unready_and_leaves_its_pod_running():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "component"),
-    [("cut", "scheduler"), ("cut", "controller-manager"), ("clog", "scheduler")],
+    [
+        ("cut", "scheduler"),
+        ("cut", "controller-manager"),
+        pytest.param("clog", "scheduler", marks=pytest.mark.nightly),
+    ],
 )
 def test_no_pod_is_added_while_a_component_is_cut_off(kind, component):
     _run(

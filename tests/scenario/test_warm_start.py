@@ -38,7 +38,9 @@ chaos: 1
 
 
 @pytest.mark.parametrize(
-    ("name", "text"), [("a.yaml", _YAML), ("a.py", QUICK_LINES)], ids=["yaml", "python"]
+    ("name", "text"),
+    [("a.yaml", _YAML), pytest.param("a.py", QUICK_LINES, marks=pytest.mark.nightly)],
+    ids=["yaml", "python"],
 )
 def test_warm_workers_have_the_results_of_cold_ones(tmp_path, name, text):
     (tmp_path / name).write_text(text)

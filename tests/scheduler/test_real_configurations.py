@@ -126,7 +126,7 @@ def defaults(tmp_path_factory):
     return default_plugins(tmp_path_factory.mktemp("defaults"))
 
 
-@pytest.mark.parametrize("seed", range(usually(20, nightly=500)))
+@pytest.mark.parametrize("seed", range(usually(5, nightly=500)))
 def test_a_configuration_is_invalid_for_both_or_gives_the_same_profiles(defaults, seed, tmp_path):
     config = Configurations(seed, defaults).configuration()
 

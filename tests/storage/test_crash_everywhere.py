@@ -108,7 +108,7 @@ def test_the_story_survives_any_mishap(space: Space) -> None:
     assert not any(reports)
 
 
-@pytest.mark.parametrize("space", [GROWING, FILLED, AHEAD])
+@pytest.mark.parametrize("space", [GROWING, pytest.param(FILLED, marks=pytest.mark.nightly), AHEAD])
 def test_the_recovery_survives_any_mishap(space: Space) -> None:
     """Another mishap and another crash at any step of the recovery change nothing of that."""
     situations = after_a_recovery(after_the_correct_story(space)[::STRIDE])
@@ -119,7 +119,14 @@ def test_the_recovery_survives_any_mishap(space: Space) -> None:
     assert not any(reports)
 
 
-@pytest.mark.parametrize("space", [GROWING, FILLED, AHEAD])
+@pytest.mark.parametrize(
+    "space",
+    [
+        GROWING,
+        pytest.param(FILLED, marks=pytest.mark.nightly),
+        pytest.param(AHEAD, marks=pytest.mark.nightly),
+    ],
+)
 @pytest.mark.parametrize("kind", sorted(SILENT))
 def test_a_lying_disk_is_found_out(kind: str, space: Space) -> None:
     """Records destroyed by lost or misdirected writes are reported, but for the last sync's."""

@@ -100,7 +100,9 @@ NEW_FILES = [
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("cc", ["cc", "aarch64-linux-gnu-gcc"])
+@pytest.mark.parametrize(
+    "cc", ["cc", pytest.param("aarch64-linux-gnu-gcc", marks=pytest.mark.nightly)]
+)
 @pytest.mark.parametrize("source", NEW_FILES, ids=lambda path: path.name)
 def test_new_c_files_have_no_warnings(source, cc):
     if not shutil.which(cc):

@@ -207,7 +207,9 @@ with World(seed=1) as world:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize(
+    "number", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.nightly)]
+)
 def test_a_signal_to_the_process_group_reaches_only_the_simulator(number):
     command = [sys.executable, "-c", _INTERRUPTED.format(number=int(number))]
 

@@ -79,7 +79,14 @@ def test_something_happens(first: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("hash_seed", ["0", "1", "4242"])
+@pytest.mark.parametrize(
+    "hash_seed",
+    [
+        pytest.param("0", marks=pytest.mark.nightly),
+        pytest.param("1", marks=pytest.mark.nightly),
+        "4242",
+    ],
+)
 def test_hash_randomisation_does_not_leak(first: str, hash_seed: str) -> None:
     """Another interpreter with other string hashes repeats the same run."""
     assert digest(hash_seed) == first

@@ -117,7 +117,7 @@ def test_a_leader_may_step_back_and_then_send_one_entry_with_each_heartbeat(calm
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [40, 193])
+@pytest.mark.parametrize("number", [40, pytest.param(193, marks=pytest.mark.nightly)])
 @pytest.mark.reports("liveness-not-checked")
 def test_leaders_that_rare_heartbeats_depose_need_not_catch_up(number: int) -> None:
     class Untimed(Timed):

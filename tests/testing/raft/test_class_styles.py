@@ -24,8 +24,8 @@ from tests.testing.raft.student_raft import RaftServer
         ("Elapsing", 5),
         ("Watching", 0.005),
         ("Dispatched", 0.005),
-        ("Answering", 0.005),
-        ("Awaiting", 0.005),
+        pytest.param("Answering", 0.005, marks=pytest.mark.nightly),
+        pytest.param("Awaiting", 0.005, marks=pytest.mark.nightly),
         ("RawNode", 0.005),
     ],
 )
@@ -129,7 +129,15 @@ def _with_parameter(base: Any, name: str) -> type:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["dt_ms", "elapsed_s", "now", "x"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param("dt_ms", marks=pytest.mark.nightly),
+        pytest.param("elapsed_s", marks=pytest.mark.nightly),
+        "now",
+        "x",
+    ],
+)
 @pytest.mark.parametrize("style", ["Elapsing", "InMilliseconds"])
 def test_the_argument_of_tick_means_what_it_does_whatever_its_name(style: str, name: str) -> None:
     plain = ClassRaft(getattr(student_raft, style))

@@ -172,7 +172,9 @@ def test_an_accepted_failure_is_listed_and_reveals_the_next_one_also_in_replays(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("ending", [KeyboardInterrupt, TimeUp])
+@pytest.mark.parametrize(
+    "ending", [KeyboardInterrupt, pytest.param(TimeUp, marks=pytest.mark.nightly)]
+)
 @pytest.mark.parametrize("phase", ["repetition", "explanation"])
 def test_a_violation_survives_the_end_of_a_later_phase(phase, ending, monkeypatch):
     if phase == "repetition":

@@ -68,8 +68,18 @@ def planted(name: str, before: str, after: str) -> Iterator[None]:
     [
         ("Node.answer_vote", "and (last_term, last_index) >= mine", ""),
         ("Node.advance_commit", "(len(matches) - 1) // 2", "-1"),
-        ("Node.answer_append", "and self.term_at(before) == before_term", ""),
-        ("Node.persisted", "if self.role is Role.LEADER and term", "if False and term"),
+        pytest.param(
+            "Node.answer_append",
+            "and self.term_at(before) == before_term",
+            "",
+            marks=pytest.mark.nightly,
+        ),
+        pytest.param(
+            "Node.persisted",
+            "if self.role is Role.LEADER and term",
+            "if False and term",
+            marks=pytest.mark.nightly,
+        ),
     ],
 )
 def test_bugs_of_a_foreign_raft_are_found(name: str, before: str, after: str) -> None:

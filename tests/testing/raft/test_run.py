@@ -62,7 +62,18 @@ def test_hash_randomisation_does_not_leak(hash_seed: str) -> None:
     assert int(done.stdout) == run(CHAOS).digest
 
 
-@pytest.mark.parametrize("members", [1, 2, 3, 4, 5, 6, 7])
+@pytest.mark.parametrize(
+    "members",
+    [
+        1,
+        2,
+        3,
+        pytest.param(4, marks=pytest.mark.nightly),
+        pytest.param(5, marks=pytest.mark.nightly),
+        pytest.param(6, marks=pytest.mark.nightly),
+        7,
+    ],
+)
 def test_a_healthy_cluster_serves(members: int) -> None:
     outcome = run(Schedule(Knobs(members=members), warm_up_ms=10_000))
 

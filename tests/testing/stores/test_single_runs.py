@@ -125,7 +125,9 @@ def test_an_unread_error_of_a_client_is_a_violation_or_a_warning(store, monkeypa
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
-@pytest.mark.parametrize("ending", [TimeUp, KeyboardInterrupt])
+@pytest.mark.parametrize(
+    "ending", [pytest.param(TimeUp, marks=pytest.mark.nightly), KeyboardInterrupt]
+)
 def test_a_hunt_that_ends_early_writes_the_history_of_its_first_run(
     store, tmp_path, monkeypatch, ending
 ):
@@ -174,7 +176,9 @@ def test_a_hunt_without_a_run_says_why_it_has_no_history(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("options", [[], ["--schedule", "0"], ["--no-faults"]])
+@pytest.mark.parametrize(
+    "options", [[], pytest.param(["--schedule", "0"], marks=pytest.mark.nightly), ["--no-faults"]]
+)
 def test_a_store_that_does_not_start_gets_no_verdict(store, options):
     result = store(*options, seconds=7)
 

@@ -264,7 +264,9 @@ def test_a_run_goes_on_after_an_accepted_promise(store):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("ending", [KeyboardInterrupt, TimeUp])
+@pytest.mark.parametrize(
+    "ending", [pytest.param(KeyboardInterrupt, marks=pytest.mark.nightly), TimeUp]
+)
 def test_a_violation_without_faults_survives_the_end_of_the_hunt(store, monkeypatch, ending):
     monkeypatch.setattr("kactors.search.runner.run_series", Mock(side_effect=ending))
 

@@ -125,7 +125,9 @@ def dequeues_the_newest(self):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["registers", "appends", "transactions", "queue"])
-@pytest.mark.parametrize("promise", ["linearizable", "durable"])
+@pytest.mark.parametrize(
+    "promise", ["linearizable", pytest.param("durable", marks=pytest.mark.nightly)]
+)
 def test_a_correct_store_passes(workload, promise):
     outcome = run(store_of(promise=promise), workload=workload, seconds=1.5)
 

@@ -217,7 +217,7 @@ def test_a_reset_during_the_calm_begins_it_anew():
     assert 4 <= times[0] < 4.6
 
 
-@pytest.mark.parametrize("timeout", [10, 30, 600])
+@pytest.mark.parametrize("timeout", [10, pytest.param(30, marks=pytest.mark.nightly), 600])
 def test_late_work_is_seen_and_its_fault_is_followed_by_the_calm_with_any_timeout(timeout):
     times = []
 

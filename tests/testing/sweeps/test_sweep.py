@@ -305,7 +305,15 @@ def test_a_failure_without_faults_says_so():
 
 
 @slow
-@pytest.mark.parametrize("result", [False, 0, [], np.array([True, False])])
+@pytest.mark.parametrize(
+    "result",
+    [
+        False,
+        pytest.param(0, marks=pytest.mark.nightly),
+        pytest.param([], marks=pytest.mark.nightly),
+        np.array([True, False]),
+    ],
+)
 def test_a_check_that_returns_a_false_value_has_failed(result):
     assert f"the check has returned {result!r}" in failure_of("", check=lambda: result)
 
@@ -567,7 +575,15 @@ def test_without_a_limit_the_core_is_completed_however_slow_the_machine_is(monke
 
 
 @slow
-@pytest.mark.parametrize("bug", ["early answer", "no sync", "no key", "wipes at exit"])
+@pytest.mark.parametrize(
+    "bug",
+    [
+        "early answer",
+        pytest.param("no sync", marks=pytest.mark.nightly),
+        pytest.param("no key", marks=pytest.mark.nightly),
+        "wipes at exit",
+    ],
+)
 def test_the_core_finds_each_bug_that_one_fault_reveals(bug):
     assert "Then the check failed" in failure_of(bug, core_only=True)
 
@@ -601,7 +617,7 @@ def sweep_job(seconds, check):
 
 
 @slow
-@pytest.mark.parametrize("seconds", [1, 8, 100])
+@pytest.mark.parametrize("seconds", [pytest.param(1, marks=pytest.mark.nightly), 8, 100])
 def test_work_that_goes_on_after_the_workload_gets_faults(seconds):
     def check(world):
         time.sleep(seconds + 2)

@@ -13,7 +13,9 @@ CAUSES = [*causes_of("first"), *causes_of("second")]
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(usually(1, nightly=3)))
-@pytest.mark.parametrize("cause", CAUSES, ids=lambda cause: cause.name)
+@pytest.mark.parametrize(
+    "cause", usually(CAUSES[::6], nightly=CAUSES), ids=lambda cause: cause.name
+)
 def test_a_planted_cause_is_named_and_the_run_passes_without_it(cause, seed, tmp_path):
     case = case_of(cause, seed)
     run = run_case(case, tmp_path)

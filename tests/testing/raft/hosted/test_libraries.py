@@ -93,7 +93,10 @@ def test_a_worker_gets_the_calibration_and_makes_the_same_runs(tmp_path, monkeyp
     "glue",
     [
         "import library\nassert next(library.NUMBERS) == 0",
-        "os.environ['MODE'] = 'own'\nimport library\nassert library.MODE == 'own'",
+        pytest.param(
+            "os.environ['MODE'] = 'own'\nimport library\nassert library.MODE == 'own'",
+            marks=pytest.mark.nightly,
+        ),
     ],
     ids=["a counter", "a variable that the member sets"],
 )

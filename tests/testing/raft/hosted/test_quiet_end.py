@@ -6,6 +6,7 @@ from kactors.testing.raft import Calm, Kind, Knobs, RaftFault, Schedule, Target,
 from kactors.testing.raft.checks.recovery_phase import Goal
 from kactors.testing.raft.source import RaftSource
 from kactors.testing.raft.subject import AIMED
+from tests.seeds import usually
 from tests.testing.raft.hosted.variants import STYLES, load_variant
 
 pytestmark = pytest.mark.slow
@@ -72,7 +73,14 @@ def isolation(target):
     return RaftFault(Kind.ISOLATE, target, span_ms=60_000), RaftFault(Kind.DROP, after_ms=4000)
 
 
-@pytest.mark.parametrize("glue", ["", "STATE = {'term': None}", "STATE = {'role': None}"])
+@pytest.mark.parametrize(
+    "glue",
+    [
+        "",
+        pytest.param("STATE = {'term': None}", marks=pytest.mark.nightly),
+        pytest.param("STATE = {'role': None}", marks=pytest.mark.nightly),
+    ],
+)
 def test_a_follower_that_campaigns_although_it_hears_its_leader_is_found(
     tmp_path, monkeypatch, glue
 ):
@@ -112,7 +120,9 @@ def test_a_time_without_a_leader_is_no_rest(tmp_path, monkeypatch):
     assert run(raft.fit(after()), raft).violation.invariant == Goal.RESTS
 
 
-@pytest.mark.parametrize("target", [Target.LEADER, Target.MOST_BEHIND])
+@pytest.mark.parametrize(
+    "target", [Target.LEADER, pytest.param(Target.MOST_BEHIND, marks=pytest.mark.nightly)]
+)
 def test_a_leader_that_is_about_to_step_down_does_not_serve(tmp_path, monkeypatch, target):
     raft = load_variant(tmp_path, monkeypatch, _NO_SECOND_ELECTION, glue=_WITHOUT_COMMITS)
 
@@ -121,7 +131,7 @@ def test_a_leader_that_is_about_to_step_down_does_not_serve(tmp_path, monkeypatc
     assert violation.invariant == Goal.SERVES
 
 
-@pytest.mark.parametrize("calm", [Calm.ALL, Calm.QUIET])
+@pytest.mark.parametrize("calm", [pytest.param(Calm.ALL, marks=pytest.mark.nightly), Calm.QUIET])
 def test_a_leader_whose_term_a_majority_has_left_does_not_serve(tmp_path, monkeypatch, calm):
     stays = ("if term > self.term:", 'if term > self.term and self.role != "leader":')
     raft = load_variant(tmp_path, monkeypatch, _NO_SECOND_ELECTION, stays, glue=_WITHOUT_COMMITS)
@@ -150,7 +160,7 @@ def test_a_correct_raft_passes_if_a_part_of_its_state_is_not_observed(tmp_path, 
     assert any("that idle leaders repeat entries" in limit for limit in outcome.limits)
 
 
-@pytest.mark.parametrize("style", STYLES)
+@pytest.mark.parametrize("style", usually(["rpc", "threads and UDP", "compaction"], nightly=STYLES))
 def test_a_correct_raft_replicates_and_rests(tmp_path, monkeypatch, style):
     glue, *replacements = STYLES[style]
     raft = load_variant(tmp_path, monkeypatch, *replacements, glue=glue)

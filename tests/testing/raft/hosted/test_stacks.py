@@ -45,7 +45,7 @@ def report_without_a_leader(folder, monkeypatch, statement):
     "statement",
     [
         "caller(IndexError())",
-        "caller(ConnectionResetError())",
+        pytest.param("caller(ConnectionResetError())", marks=pytest.mark.nightly),
         "threading.Thread(target=caller, args=[IndexError()]).start()",
         "asyncio.get_running_loop().call_soon(caller, IndexError())",
     ],

@@ -61,7 +61,15 @@ def test_a_style_is_observed_and_passes(tmp_path, monkeypatch, style):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("style", ["rpc", "threads and UDP", "numbers as roles", "compaction"])
+@pytest.mark.parametrize(
+    "style",
+    [
+        "rpc",
+        pytest.param("threads and UDP", marks=pytest.mark.nightly),
+        pytest.param("numbers as roles", marks=pytest.mark.nightly),
+        "compaction",
+    ],
+)
 def test_a_mistake_is_found_in_a_style(tmp_path, monkeypatch, style):
     glue, *replacements = STYLES[style]
     wrong = MISTAKES["minority commits"]
@@ -460,7 +468,10 @@ def test_a_hunt_in_which_a_run_ends_early_is_inconclusive(tmp_path, monkeypatch)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("call", "last"), [("os._exit", "bye"), ("os.sys.exit", "SystemExit: 3")])
+@pytest.mark.parametrize(
+    ("call", "last"),
+    [("os._exit", "bye"), pytest.param("os.sys.exit", "SystemExit: 3", marks=pytest.mark.nightly)],
+)
 def test_a_process_that_exits_is_a_failure(tmp_path, monkeypatch, call, last):
     exits = (
         "        self.heard.set()\n        if start",
