@@ -152,6 +152,7 @@ def test_both_stores_give_the_same_answers(server, batches):
     asyncio.run(main())
 
 
+@pytest.mark.nightly
 def test_processes_lose_nothing_when_they_are_killed_paused_restarted_and_added():
     *_, total = asyncio.run(trial("built-in store", None, 200, 0.5))
     assert total.ours > 200

@@ -191,6 +191,7 @@ def test_the_scenario_objects_to_pods_that_start_one_after_another():
     assert "bank-0 is running and not ready" in result.output
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("_containers")
 def test_the_scenario_objects_to_a_bank_that_loses_a_credit():
     post = "self.entity(Account, request.to).post("

@@ -283,6 +283,7 @@ def test_a_link_that_leads_to_another_file_of_a_chart_is_a_change():
     assert changes() == (1, {"web": "without workloads"})
 
 
+@pytest.mark.nightly
 @pytest.mark.slow
 def test_a_link_that_leads_to_another_folder_of_a_chart_is_a_change():
     write_chart("web")

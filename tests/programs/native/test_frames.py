@@ -80,7 +80,7 @@ def test_the_python_that_runs_kactors_has_a_layout() -> None:
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-@for_seeds(range(usually(2, nightly=30)))
+@for_seeds(range(usually(1, nightly=30)))
 def test_the_frames_are_those_that_python_itself_reports(seed: int, version: str) -> None:
     """This also shows that our own Python decodes the line tables of each version."""
     with World(seed=seed) as world:
