@@ -20,5 +20,7 @@ from kactors.operators.runs.snapshots import Has as Has
 from kactors.operators.runs.snapshots import Mentioned as Mentioned
 from kactors.operators.runs.snapshots import MoreThan as MoreThan
 from kactors.operators.runs.snapshots import Settled as Settled
+lazy from kactors.operators.services import S3 as S3
+lazy from kactors.operators.services import Redis as Redis
 
 declare_exports(globals())
