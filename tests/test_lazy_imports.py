@@ -66,3 +66,21 @@ def test_preload_follows_lazy_imports_to_their_end_but_not_into_the_live_world()
 
     assert {"numpy", "jwt", "kactors.api.kinds.batch", "kactors.api.cron_schedule"} <= set(loaded)
     assert {"asyncio", "trio", "greenlet", "kactors.runtime.live"}.isdisjoint(loaded)
+
+
+@pytest.mark.slow
+def test_a_module_in_the_working_directory_does_not_replace_a_library_of_kactors(tmp_path):
+    (tmp_path / "statistics.py").touch()
+    command = [sys.executable, "-P", "-m", "kactors", "raft", "replay", "1"]
+
+    assert subprocess.check_output(command, cwd=tmp_path, text=True).startswith("No violation")
+
+
+@pytest.mark.slow
+def test_typed_faults_include_those_that_have_not_been_loaded():
+    program = """if True:
+        from kactors.play.fault_text import parse_fault
+        print(parse_fault("Isolate('a')"))
+    """
+
+    assert printed_by(program).startswith("Isolate(")

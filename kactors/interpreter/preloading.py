@@ -17,10 +17,11 @@ from typing import Final
 _INSTALLED: Final = re.compile(r"[/\\](site|dist)-packages[/\\]")
 #: These only choose what to run, so their lazy imports lead to all the rest of kactors.
 _FRONTS: Final = ("kactors.cli.", "kactors.pytest_plugin.")
-#: The live world and the hosts of programs. Most simulations need neither, and the others load
-#: them before users' code runs.
+#: The live world, the hosts of programs and hypothesis. Most simulations need none of them, and the
+#: others load them before users' code runs.
 _OTHER_WORLDS: Final = (
     "asyncio",
+    "hypothesis",
     "prometheus_client",
     "trio",
     "kactors.actors.live_world",

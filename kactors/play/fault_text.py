@@ -5,6 +5,7 @@ Only calls of faults and literals are accepted; nothing is evaluated.
 
 import ast
 from difflib import get_close_matches
+from inspect import getmembers
 from typing import Any, Final
 
 import attrs
@@ -17,7 +18,7 @@ from kactors.play.errors import CannotPlay
 
 _NAMES: Final[dict[str, type[Any]]] = {
     name: value
-    for name, value in vars(known).items()
+    for name, value in getmembers(known)
     if isinstance(value, type) and attrs.has(value) and name != "FaultPlan"
 }
 _FAULTS: Final = sorted(name for name, cls in _NAMES.items() if issubclass(cls, Fault))

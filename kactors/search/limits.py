@@ -81,19 +81,19 @@ class Limits:
             yield
             return
         overdrawn_s, interrupter = min(self.left_s, 0) - self.grace_s, Interrupter()
+        # Resolved now, because the handler may interrupt the import of their own module.
+        call_outside, is_in_switch = outside_of_programs, is_switching
 
         def look(frame: FrameType | None) -> None:
             is_over = self.left_s < overdrawn_s
-            if is_over and is_switching(frame):
+            if is_over and is_in_switch(frame):
                 signal.setitimer(signal.ITIMER_REAL, _SOON_S, _LOOK_S)
                 return
             signal.setitimer(signal.ITIMER_REAL, _AGAIN_S if is_over else _LOOK_S, _LOOK_S)
             if is_over:
                 interrupter.interrupt(TimeUp(), frame)
 
-        handler = signal.signal(
-            signal.SIGALRM, lambda _, frame: outside_of_programs(lambda: look(frame))
-        )
+        handler = signal.signal(signal.SIGALRM, lambda _, frame: call_outside(lambda: look(frame)))
         # With an interval, because `setitimer` is ignored while a program is being killed.
         first_s = min(_LOOK_S, max(self.until - monotonic(), 0) + self.grace_s + _SOON_S)
         timer = signal.setitimer(signal.ITIMER_REAL, first_s, _LOOK_S)

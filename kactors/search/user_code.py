@@ -26,6 +26,7 @@ from typing import Any, NamedTuple
 
 from kactors.console.plain_text import listed
 from kactors.errors import KactorsError
+from kactors.interpreter.preloading import preload
 from kactors.search.error_locations import with_callers
 lazy from kactors.runtime.user_modules import run_as_module
 
@@ -39,6 +40,7 @@ def import_from(*directories: Path) -> None:
     here = str(Path.cwd())
     # An empty entry also means the working directory.
     if "" not in sys.path and here not in sys.path:
+        preload()  # or a user's statistics.py would replace the library that kactors needs
         sys.path.insert(0, here)
     absolute = (str(directory.absolute()) for directory in directories)
     sys.path.extend(directory for directory in absolute if directory not in sys.path)

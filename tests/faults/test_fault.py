@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable
+from inspect import getmembers
 from typing import Any
 
 import pytest
@@ -68,7 +69,7 @@ def test_all_kinds_are_listed() -> None:
     """Every public fault can be read from a file."""
     public = {
         value
-        for value in vars(faults).values()
+        for _, value in getmembers(faults)
         if isinstance(value, type) and issubclass(value, Fault) and value is not Fault
     }
 

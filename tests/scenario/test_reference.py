@@ -1,5 +1,6 @@
 """The reference of scenarios: complete, true, and the same in the manual."""
 
+from inspect import getmembers
 from pathlib import Path
 from typing import Any
 
@@ -69,7 +70,7 @@ def test_everything_that_scenarios_can_import_is_listed(written: list[ReferenceE
     listed = {entry.name for entry in written}
     exported: dict[str, Any] = {
         name: value
-        for name, value in vars(kactors.scenario).items()
+        for name, value in getmembers(kactors.scenario)
         if name[0].isupper() and isinstance(value, type) and not issubclass(value, Exception)
     }
 

@@ -1,5 +1,6 @@
 """The sentences of all conditions of goals, as one table: ``pytest -s`` prints it."""
 
+from inspect import getmembers
 from types import SimpleNamespace
 from typing import Any
 
@@ -164,7 +165,7 @@ def test_every_condition_is_in_the_table() -> None:
     """`Restarts` needs the records of a run: test_logs.py has its sentence."""
     kinds = {
         var
-        for var in vars(kactors.scenario).values()
+        for _, var in getmembers(kactors.scenario)
         if isinstance(var, type) and issubclass(var, Predicate) and var is not Predicate
     }
     assert kinds - {Restarts} == {NoOutOfMemory, *(type(predicate) for predicate, _ in _SENTENCES)}

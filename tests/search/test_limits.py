@@ -1,6 +1,7 @@
 """A limit of a search also holds within a run."""
 
 import signal
+import subprocess
 import sys
 from functools import partial
 from time import monotonic  # noqa: TID251 - the limits are real time
@@ -107,3 +108,19 @@ def test_the_timer_repeats_because_a_look_during_a_kill_cannot_set_it():
         assert signal.getitimer(signal.ITIMER_REAL)[1] > 0
         signal.raise_signal(signal.SIGALRM)
         assert signal.getitimer(signal.ITIMER_REAL)[1] > 0
+
+
+@pytest.mark.slow
+def test_the_timer_of_a_limit_imports_nothing():
+    """It may interrupt the import of the same module."""
+    program = """if True:
+        import signal, sys
+        from time import monotonic
+        from kactors.search.limits import Limits
+        with Limits(until=monotonic() + 60).enforced():
+            before = set(sys.modules)
+            signal.raise_signal(signal.SIGALRM)
+            print(*sys.modules.keys() - before)
+    """
+
+    assert subprocess.check_output([sys.executable, "-c", program], text=True).split() == []

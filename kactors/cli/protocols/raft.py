@@ -208,8 +208,9 @@ def _scope(
     aimed: bool,
 ) -> Scope:
     """Load the implementation, and return the restrictions that the options give."""
+    has_own_io = is_hosted(implementation)  # loads the harness, before users' modules can hide any
     import_from()
-    if implementation and is_hosted(implementation):
+    if has_own_io:
         purpose = "to find its state and its timeout"
         echo(f"Running {implementation} without faults, {purpose} ...", err=True)
     try:
