@@ -27,7 +27,7 @@ PAGES: Final = Path(__file__).parents[1] / "docs/reference/python"
 SECTION: Final = re.compile(r"^(Args|Attributes):\n((?: .*\n?|\n(?= ))+)", re.MULTILINE)
 
 _MODULE: Final = re.compile(r"^\.\. module:: (\S+)$", re.MULTILINE)
-_DIRECTIVE: Final = re.compile(r"^\.\. (auto\w+|data):: (\S+)$", re.MULTILINE)
+_DIRECTIVE: Final = re.compile(r"^\.\. (auto\w+):: (\S+)$", re.MULTILINE)
 
 
 class Entry(NamedTuple):
@@ -35,7 +35,7 @@ class Entry(NamedTuple):
 
     Attributes:
         page: the public module that the page describes.
-        directive: such as ``autoclass``; ``data`` stands for a second name of another entry.
+        directive: such as ``autoclass``.
         path: the dotted name under which links find the entry.
         value: the class, function or constant.
     """
@@ -73,7 +73,7 @@ def entries() -> list[Entry]:
 
 @cache
 def _entries_by_identity() -> dict[int, Entry]:
-    return {id(entry.value): entry for entry in entries() if entry.directive != "data"}
+    return {id(entry.value): entry for entry in entries()}
 
 
 def entry_of(value: object, name: str | None = None) -> Entry | None:

@@ -1,7 +1,7 @@
 """Reads type annotations as the source spells them, for the reference of the Python API.
 
 The annotations at run time would not do. Their printed form depends on the version of Python, and
-many of them name classes that are imported only for type checkers.
+it has the definitions of type aliases in place of their names.
 """
 
 import ast

@@ -27,9 +27,6 @@ lazy from kactors.programs.native.program import NativeProgram
 lazy from kactors.programs.processes.garbage import collect_now_and_then
 lazy from kactors.programs.program import Main, Program, files_of
 
-# Functions import what runs programs: it loads asyncio, which most runs do without.
-
-
 #: Arguments of `subprocess.run`, each with the name that `run_program` has for it.
 _SUBPROCESS_OPTIONS: Final = {"env": "environment", "cwd": "directory"}
 

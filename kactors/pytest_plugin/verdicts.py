@@ -38,8 +38,6 @@ lazy from kactors.evidence.notice import Notice, as_warning
 lazy from kactors.evidence.verdict import EXIT_STATUS, Coverage, Judgement, judge
 lazy from kactors.pytest_plugin.unused_ids import UnusedIds
 
-# Every run of pytest imports this module, and the import of `verdict` takes longer than all others.
-
 # The names of the user properties. `COVERAGE` holds sentences about what a search has tested.
 COVERAGE: Final = "kactors_coverage"
 _WARNING: Final = "kactors_warning"

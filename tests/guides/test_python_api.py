@@ -48,8 +48,7 @@ def test_every_exported_name_has_an_entry(module_name):
 
 
 def test_nothing_is_described_twice():
-    described = [entry for entry in entries() if entry.directive != "data"]
-    counts = Counter((entry.name, id(entry.value)) for entry in described)
+    counts = Counter((entry.name, id(entry.value)) for entry in entries())
 
     assert [name for (name, _), count in counts.items() if count > 1] == []
 

@@ -134,7 +134,6 @@ class Search:
         if judgement is not None:
             body = body | judgement.as_json()
         write_json(body, self.json_file)
-        # The writers of the other formats are slow to import, and most commands need neither.
         if self.junit is not None:
             command = click.get_current_context().command_path
             write_text(as_junit(campaign, command, judgement), self.junit)

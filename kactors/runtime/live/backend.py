@@ -130,7 +130,7 @@ def current_backend() -> Backend:
     trio = getattr(sys.modules.get("trio"), "lowlevel", None)
     # In a guest run both are running, and the task decides.
     if not (trio and trio.in_trio_task()) and (loop := asyncio._get_running_loop()) is not None:
-        return _asyncio_backends()(loop)
+        return backend_of(loop)
     if trio and trio.in_trio_run():
         return trio_backend()
     raise NoRuntimeError("no event loop is running: call this within asyncio.run or trio.run")
@@ -140,12 +140,6 @@ def current_backend() -> Backend:
 def trio_backend() -> Backend:
     """Return the backend of all trio runs."""
     return TrioBackend()
-
-
-@cache
-def _asyncio_backends() -> Callable[[asyncio.AbstractEventLoop], Backend]:
-    """Import the implementation for asyncio, which itself depends on this module."""
-    return backend_of
 
 
 class ParkingLot:
