@@ -228,7 +228,7 @@ class Activation(Actor):
             self._commits.stage(record.blank())
         else:
             self.instance.is_usable = False
-            await removals.submit(Row(self._key, self._commits.version, record.blank().encode()))
+            await removals.submit(Row(self._key, self._commits.version, record.floor_data()))
 
     # Posts; see `kactors.entities.posts` ------------------------------------------------------
 

@@ -126,6 +126,14 @@ class Record(NamedTuple):
         """Return the data of the entity's row."""
         return FORMAT.to_bytes() + pack(self)
 
+    def floor_data(self) -> bytes:
+        """Return the `blank` record as data for the floor of a store.
+
+        A store keeps the bytewise greatest data, which has the highest horizon only if all have the
+        same format. So this is always format 1, as in the floors that are stored.
+        """
+        return b"\x01" + pack((b"", {}, (), self.blank().horizon))
+
     @property
     def exists(self) -> bool:
         """True if the entity has stored a state, a reminder or an event since its last deletion."""

@@ -25,6 +25,7 @@ from tests.entities.notebooks import (
     Read,
     Schedule,
     Site,
+    tables,
 )
 from tests.entities.scripts import Careful, Scripted, pass_five_minutes, post, publish, run, stored
 
@@ -42,7 +43,9 @@ def test_the_data_goes_at_once_and_the_id_five_minutes_later(deletion):
     site.ask(deletion)
     assert b"secret" not in stored(site).encode()
     assert site.run(site.client.ids, Scripted) == []
+    floor_data = stored(site).floor_data()
     pass_five_minutes(site)
+    assert tables(site).floor.data == floor_data
     assert site.ask(Read()) == ""
     assert stored(site) is None
     assert site.ask(Append("a")) == "a"

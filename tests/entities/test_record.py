@@ -8,7 +8,8 @@ from kactors.entities.entity import Kind
 from kactors.entities.messages import Deliver, TryAgain
 from kactors.entities.placement import key_of, shard_of
 from kactors.entities.record import Events, Mark, Post, Receipt, Record, Reminder
-from kactors.entities.replicated_store import EntityTables, GetDue, Load, Save
+from kactors.entities.replicated_store import EntityTables, GetDue, Load, Remove, Save
+from kactors.entities.store import Row
 from kactors.replication.values import COMMAND_LIMITS, pack, unpack
 from kactors.wire import EncodeError
 from tests.entities.notebooks import Notebook, Page
@@ -108,6 +109,18 @@ def test_a_record_of_format_1_takes_the_fields_of_format_2(fields):
     extended = record._replace(**fields).with_check(lambda: 1)
     assert extended.encode()[0] == 2
     assert Record.decode(extended.encode()) == extended
+
+
+@pytest.mark.parametrize("horizon", [5, 1 << 50])
+@pytest.mark.parametrize("order", [1, -1])
+def test_the_floor_keeps_the_highest_horizon_beside_data_of_release_0_4_0(horizon, order):
+    with_horizon_1000 = bytes.fromhex("0194c4008090cd03e8")
+    tables = EntityTables()
+    for data in (with_horizon_1000, Record(b"", {}, horizon=horizon).floor_data())[::order]:
+        version = tables.floor.version + 1
+        tables.apply(Save(("Notebook:1",), (version,), (RECORD,), (None,)))
+        tables.apply(Remove((Row("Notebook:1", version, data),)))
+    assert Record.decode(tables.floor.data) == Record(b"", {}, horizon=max(horizon, 1000))
 
 
 def test_the_largest_record_that_is_accepted_fits_into_a_command():
