@@ -37,7 +37,7 @@ pytestmark = pytest.mark.usefixtures("project")
 
 CUT = Cut("m1", "n1", start=At(1), end=For(1))
 BOUNCE = Bounce("n1", start=At(5), end=For(70))
-SAVED_FROM_YAML = """'About.'
+LOADS_YAML = """'About.'
 
 from pathlib import Path
 
@@ -83,9 +83,44 @@ def test_the_storm_at_the_beginning_of_a_replay_keeps_its_patterns(file):
     assert scenario.goals == (Eventually("web has two pods", Ready("web", 2), after=15, within=5),)
 
 
-def test_a_storm_in_yaml_keeps_its_patterns():
-    text = "apiVersion: kactors.dev/v1\nkind: Scenario\nfaults: [{storm: [read-error, cut]}]"
+@pytest.mark.parametrize("key", ["storm", "Storm"])
+def test_a_storm_in_yaml_keeps_its_patterns(key):
+    text = f"apiVersion: kactors.dev/v1\nkind: Scenario\nfaults:\n- {key}: [read-error, cut-link]"
     assert load(Path("storm.yaml"), text=text).scenario.faults == Storm(("disk-read-error", "cut"))
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        'FAULTS = Storm("power-loss")',
+        'É = "é"; FAULTS = kactors.scenario.Storm(most=24, gusts=["power-loss"])',
+        'def pick(gusts): return gusts\nFAULTS = Storm(pick(gusts="bounce"))',
+        'OWN = {"full-disk": "bounce"}\nFAULTS = Storm(OWN["full-disk"])',
+        'make = Storm\ndef Storm(gusts): return make(gusts)\nFAULTS = Storm(gusts="bounce")',
+    ],
+)
+def test_only_the_names_that_are_given_to_a_storm_are_translated(code):
+    text = (
+        f"import kactors.scenario\nfrom kactors.scenario import Scenario, Storm\n{code}\n"
+        'SCENARIO = Scenario(name="storm", faults=FAULTS)'
+    )
+    assert load(Path("storm.py"), text=text).scenario.faults == Storm("bounce")
+
+
+def test_a_warning_about_the_source_comes_once_and_names_the_file():
+    with pytest.warns(SyntaxWarning) as caught:
+        load(Path("odd.py"), text=Path("stormy.py").read_text() + 'DIGIT = "\\d"')
+    assert [warning.filename for warning in caught] == ["odd.py"]
+
+
+@each_stored("module.py")
+def test_code_that_is_added_to_a_replay_can_use_its_path(file):
+    text = in_project(file).read_text() + 'SEED = int(Path("7").name)'
+    assert load(Path("edited.py"), text=text).seed == 7
+
+
+def test_the_users_own_call_of_the_loader_stays():
+    assert load(Path("own.py"), text=LOADS_YAML).source == LOADS_YAML
 
 
 @each_stored("perturb.py")
@@ -124,7 +159,7 @@ def test_a_replay_that_is_saved_again_imports_only_public_modules(file):
 
 
 def test_a_replay_that_loads_yaml_opens():
-    loaded = load(Path("replay.py"), text=SAVED_FROM_YAML)
+    loaded = load(Path("replay.py"), text=f"{LOADS_YAML}\n\n{MARK}\n")
     assert loaded.scenario == load_scenario("one-pod.yaml")
     assert not internal_imports(loaded.source)
 
