@@ -68,20 +68,20 @@ class Repetition:
         yield from image_warnings(self.loaded)
         build = self.loaded.build if self.token is None else self.token.build
         if build and build != build_id():
-            yield (
-                f"this was run by kactors {build}, and this is {build_id()}: "
-                "the run may differ, though its faults are the same"
-            )
+            text = f"this was run by kactors {build}, and this is {build_id()}: the run may differ"
+            # A file contains its faults, but those of a token are drawn again.
+            yield text if self.token else f"{text}, though its faults are the same"
 
     def warnings_after(self, outcome: Outcome) -> Iterator[str]:
         """Yield a warning if a token has led to other faults than before."""
-        if self.token is None or Token.parse(outcome.replay).plan == self.token.plan:
+        # Another build may hash the same scenario differently, and has a warning of its own.
+        if self.token is None or self.token.build != build_id():
             return
-        what = "the scenario, or the faults drawn for this seed,"
-        if self.token.build == build_id():
-            yield f"{what} have changed since then: this is a different run"
-        else:  # which may hash the same scenario differently
-            yield f"{what} may have changed since then: this may be a different run"
+        if Token.parse(outcome.replay).plan != self.token.plan:
+            yield (
+                "the scenario, or the faults drawn for this seed, have changed since then: this "
+                "is a different run"
+            )
 
     def with_token(self, outcome: Outcome) -> Outcome:
         """Return the outcome with a token that names the same faults as the given one."""

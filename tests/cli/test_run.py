@@ -201,7 +201,7 @@ def test_a_run_is_replayed_from_its_token(folder: Path) -> None:
     other = ":".join([parts[0], "0.0+other", *parts[2:]])
     done = call("replay", other, "--scenarios", folder)
     assert "this was run by kactors 0.0+other" in done.output
-    assert "this may be a different run" in done.output
+    assert done.output.count("warning") == 1
     done = call("replay", first["replay"], "--scenarios", folder)
     assert "this is a different run" in done.output
 

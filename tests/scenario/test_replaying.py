@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
+from kactors.scenario.build import build_id
 from kactors.scenario.replaying import Repetition
 
 SOURCE = """from kactors.scenario import Scenario, Topology
@@ -31,8 +32,12 @@ def test_a_folder_with_the_name_of_a_token_s_scenario_does_not_hide_it():
     assert Repetition.named(TOKEN, ()).loaded.scenario.name == "kactors-demo"
 
 
+def test_a_token_of_another_build_does_not_promise_the_same_faults():
+    [warning] = Repetition.named(TOKEN, ()).warnings_before()
+    assert warning == f"this was run by kactors other, and this is {build_id()}: the run may differ"
+
+
 @pytest.mark.slow
 def test_the_explanation_of_another_run_than_the_token_s_is_a_warning():
-    result = CliRunner().invoke(main, ["why", TOKEN, "web"])
-    assert "this was run by kactors other" in result.stderr
-    assert "this may be a different run" in " ".join(result.stderr.split())
+    result = CliRunner().invoke(main, ["why", TOKEN.replace("other", build_id()), "web"])
+    assert "this is a different run" in " ".join(result.stderr.split())
