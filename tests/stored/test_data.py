@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from datetime import UTC, datetime, timedelta
 
 import pytest
 import trio  # noqa: TID251 - processes are live
@@ -21,6 +22,7 @@ from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.member import EtcdMember
 from kactors.replication import LiveDisk
 from kactors.transport.envelope import Address
+from kactors.transport.tls import load_certificate
 from tests.cluster.live.running import up
 from tests.stored.files import each_stored, unpacked
 from tests.stored.project import accounts, replicas
@@ -101,6 +103,10 @@ def test_etcd_has_its_keys_and_their_history(file, from_snapshot, tmp_path):
 @each_stored("up.tar.xz")
 def test_a_cluster_comes_up_with_its_objects(file, tmp_path):
     data = unpacked(file, tmp_path)
+    tomorrow = datetime.now(UTC) + timedelta(days=1)  # noqa: TID251 - the cluster is live
+    for authority in data.rglob("ca.crt"):
+        if load_certificate(authority).not_valid_after_utc < tomorrow:
+            authority.unlink()  # `kactors up` makes a new one for the stored key
     settings = json.loads((data / "cluster.json").read_text())
     master, node, https = free_endpoints(3, str(data))
     settings["endpoints"] = {"m1": master, "n1": node}

@@ -18,11 +18,14 @@ command=(python -c 'import sys; from kactors.cli.main import main; sys.argv[0] =
 kactors() { "${command[@]}" "$@"; }
 no_shrink=$(test -d "$PYTHONPATH/kactors/search" && echo --no-shrink) # not in 0.1.0
 
+# Prints the commands for sed that rename a folder. Journals name it relative to the project.
+renaming() { echo "s|$(realpath --relative-to=. "$1" | sed 's/[.]/[.]/g')|..$2|g; s|$1|$2|g"; }
+
 # Copies the first of some files under a name, with /project for the temporary folder.
 keep() {
-    sed -e "s|$project|/project|g" -e "s|$PYTHONPATH|/kactors|g" \
-        -e "s|$(python -c 'import sys; print(sys.prefix)')|/venv|g" \
-        -e "s|$(python -c 'import sys; print(sys.base_prefix)')|/python|g" "$2" >kept &&
+    sed -e "s|$project|/project|g" -e "$(renaming "$PYTHONPATH" /kactors)" \
+        -e "$(renaming "$(python -c 'import sys; print(sys.prefix)')" /venv)" \
+        -e "$(renaming "$(python -c 'import sys; print(sys.base_prefix)')" /python)" "$2" >kept &&
         mv kept "$out/$1"
     rm -rf replays .kactors "$2"
 }
