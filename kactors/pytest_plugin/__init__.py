@@ -4,13 +4,16 @@ Every run of pytest imports it, so it imports the rest of kactors only when a te
 the marker ``kactors`` needs the Kubernetes model; `kactors.operators.marked_tests` runs such tests.
 """
 
+# pytest reads every name of a plugin, which would resolve lazy imports.
+# ruff: noqa: PLC0415
+
 import gc
 import os
 import sys
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack
 from functools import cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -19,12 +22,9 @@ from kactors.pytest_plugin.interrupts import INTERRUPTS, Interrupts
 from kactors.pytest_plugin.search_settings import SearchSettings, add_search_options
 from kactors.pytest_plugin.unused_options import UNUSED_OPTIONS, UnusedOptions
 from kactors.pytest_plugin.verdicts import VERDICTS, Verdicts
-lazy from kactors.operators.marked_tests.protocol import run_item
-lazy from kactors.operators.marked_tests.run import cluster_of
-lazy from kactors.pytest_plugin.caller import caller_of
-lazy from kactors.pytest_plugin.simulated_tests import SimulatedTests, simulated_locks
-lazy from kactors.system.platforms import why_unsupported
-lazy from kactors.testing.sweeps.caller import Caller
+
+if TYPE_CHECKING:
+    from kactors.testing.sweeps.caller import Caller
 
 MARKER = "kactors"
 SIMULATE = "kactors_simulate"
@@ -77,6 +77,8 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     getattr(hook, "_must_rewrite", set()).discard("kactors")
     getattr(hook, "_marked_for_rewrite_cache", {}).clear()
     if getattr(early_config.known_args_namespace, SIMULATE, False):
+        from kactors.pytest_plugin.simulated_tests import simulated_locks
+
         # Those that modules create when they are imported, which begins with ``conftest.py``.
         locks = ExitStack()
         locks.enter_context(simulated_locks())
@@ -118,6 +120,8 @@ def pytest_collection_finish(session: pytest.Session) -> None:
         and (is_asked_for or item.get_closest_marker(SIMULATE) or SETTINGS in item.keywords)
     ]
     if items and not session.config.getoption("setuponly", False):  # which would call no search
+        from kactors.pytest_plugin.simulated_tests import SimulatedTests
+
         session.config.pluginmanager.register(SimulatedTests(session.config, items))
 
 
@@ -127,8 +131,12 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
     marker = item.get_closest_marker(MARKER)
     if marker is None:
         return None
+    from kactors.system.platforms import why_unsupported
+
     if reason := why_unsupported():
         raise pytest.UsageError(reason)
+    from kactors.operators.marked_tests.protocol import run_item
+
     run_item(item, nextitem, marker)
     return True
 
@@ -140,6 +148,8 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
 
     @cache  # it counts the sweeps of the test
     def caller() -> "Caller":
+        from kactors.pytest_plugin.caller import caller_of
+
         return caller_of(item)
 
     before = RUNNING_TEST.set(caller)
@@ -174,6 +184,8 @@ def kactors_cluster(request: pytest.FixtureRequest) -> Iterator[Any]:
             "the test, or define a fixture `cluster` of your own, which then takes its place",
             pytrace=False,
         )
+    from kactors.operators.marked_tests.run import cluster_of
+
     with cluster_of(request.node) as cluster:
         yield cluster
 

@@ -133,3 +133,13 @@ def test_a_command_that_simulates_no_cluster_loads_none(tmp_path, command, statu
     assert done.returncode == status, done.stderr
     assert "kactors.cli.main" in loaded
     assert {"kactors.apiserver.backend", "kactors.client.rest", "kactors.raft"}.isdisjoint(loaded)
+
+
+@pytest.mark.slow
+def test_pytest_loads_only_the_plugin_for_tests_that_do_not_use_kactors(tmp_path):
+    (tmp_path / "test_plain.py").write_text("import sys\ndef test_it(): print(*sys.modules)")
+    line = [sys.executable, "-m", "pytest", "-s", "-p", "no:cacheprovider"]
+    loaded = subprocess.check_output(line, cwd=tmp_path, text=True).split()
+
+    assert "kactors.pytest_plugin" in loaded
+    assert {"kactors.actors", "kactors.operators", "kactors.runtime"}.isdisjoint(loaded)
