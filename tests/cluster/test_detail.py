@@ -221,6 +221,9 @@ def test_a_fault_on_the_disk_of_a_master_is_refused_at_fast():
         with pytest.raises(UnsupportedFaultError, match="SlowDisk on a master: start it with"):
             cluster.world.inject(SlowDisk("m1", 10, **WHEN))
         cluster.world.inject(Bounce("m1", **WHEN))
+        cluster.world.run_for(0.1)
+
+        assert not cluster.world.hosts["m1"].machine.up
 
 
 def test_a_setting_that_needs_real_members_makes_a_cluster_exact():

@@ -8,6 +8,10 @@ import pytest
 from kactors.actors import World
 
 needs_executables = pytest.mark.usefixtures("_executables")
+#: For a test that checks the exception. The world warns of it too, since the program goes on.
+catches_a_refusal = pytest.mark.filterwarnings(
+    "ignore:A call was refused:kactors.faults.UntestedWarning"
+)
 
 
 def run(world: World, main: Callable[[], Any], *, host: str = "a", seconds: float = 100.0) -> Any:

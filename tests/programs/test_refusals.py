@@ -23,7 +23,7 @@ from kactors.programs.errors import NotSimulated
 from kactors.programs.imports import modules
 from kactors.runtime import live
 from kactors.transport.memory import MemoryHub
-from tests.programs.running import run
+from tests.programs.running import catches_a_refusal, run
 
 
 def receive_ancillary_data() -> None:
@@ -58,6 +58,7 @@ def address_from_a_stream() -> None:
         (lambda: signal.setitimer(signal.ITIMER_PROF, 1), "ITIMER_REAL"),
     ],
 )
+@catches_a_refusal
 def test_a_program_cannot_leave(world: World, action: Callable[[], Any], advice: str) -> None:
     """The message says what to do instead."""
 
@@ -77,6 +78,7 @@ def test_a_program_cannot_leave(world: World, action: Callable[[], Any], advice:
         (lambda loop: loop.connect_read_pipe(asyncio.Protocol, None), "use streams"),
     ],
 )
+@catches_a_refusal
 def test_a_loop_says_what_it_has_not(world: World, call: Callable[[Any], Any], advice: str) -> None:
     """It is a `NotImplementedError`, as libraries expect."""
 
@@ -88,6 +90,7 @@ def test_a_loop_says_what_it_has_not(world: World, call: Callable[[Any], Any], a
     assert advice in run(world, main)
 
 
+@catches_a_refusal
 def test_clients_in_c_are_refused_and_another_one_is_named(
     world: World, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

@@ -24,7 +24,7 @@ from kactors.programs import NotSimulated, ProgramError
 from kactors.programs.loops.host_loop import run_on_host_loop
 from kactors.runtime.sim.errors import DeadlockError
 from kactors.system import platforms
-from tests.programs.running import run
+from tests.programs.running import catches_a_refusal, run
 from tests.programs.test_datagrams import echo, run_beside
 from tests.programs.test_network import CA, SERVER, serve
 
@@ -261,6 +261,7 @@ def test_a_method_takes_keywords_only_if_it_does_in_python(method, arguments, op
     assert alone(main) == [refused] * 4
 
 
+@catches_a_refusal
 def test_a_socket_that_the_test_has_bound_is_refused():
     with socket.create_server((HERE, 0)) as real:
 

@@ -129,7 +129,9 @@ def test_lookup_finds_a_claim_with_the_default_class_of_the_check(tmp_path, hold
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("read")
-@pytest.mark.parametrize("mode", ["ReadWriteOnce", "ReadWriteMany"])
+@pytest.mark.parametrize(
+    "mode", ["ReadWriteOnce", pytest.param("ReadWriteMany", marks=pytest.mark.nightly)]
+)
 def test_a_chart_may_keep_the_class_of_its_claim(mode):
     write({"../charts/web/templates/claim.yaml": CLAIM % mode})
     _, result = run("../charts/web", "--event=rollout", "--no-fixes")

@@ -121,7 +121,7 @@ COMPARED = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", usually(COMPARED, nightly=MISTAKES))
+@pytest.mark.parametrize("name", usually(["single_replica"], nightly=MISTAKES))
 def test_the_findings_and_the_table_are_those_of_the_whole_cluster(monkeypatch, name):
     mistake = MISTAKES[name]
     events = COMPARED.get(name, {mistake.event} - {"install"})

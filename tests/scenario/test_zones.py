@@ -4,6 +4,7 @@ import pytest
 
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import NodePool
+from kactors.faults import UntestedWarning
 from kactors.scenario import (
     AllOf,
     Always,
@@ -178,7 +179,10 @@ def test_an_active_partition_of_a_zone_names_the_added_hosts():
 
 
 def test_a_restart_of_a_zone_does_not_revive_a_terminated_instance():
-    with SimulatedCluster(GROWING) as cluster:
+    with (  # noqa: PT031 - the world warns at its end
+        pytest.warns(UntestedWarning, match="switched off by a cloud"),
+        SimulatedCluster(GROWING) as cluster,
+    ):
         cluster.terminate_instance("n1")
         cluster.world.inject(Restart("b", start=At(0)))
         cluster.world.run_for(0.1)

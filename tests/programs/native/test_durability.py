@@ -5,6 +5,7 @@ from contextlib import contextmanager
 import pytest
 
 from kactors.actors import World
+from kactors.faults import UntestedWarning
 from kactors.programs.native import disk_of
 
 PAGE = 4096
@@ -171,7 +172,10 @@ def test_a_fault_is_counted_and_no_later_sync_saves_its_page(start, fault, steps
 )
 def test_a_page_of_a_failed_sync_stays_lost_after_a_restart(start, c_program, successor, page):
     """Unless it is written again; that it can still be read proves nothing."""
-    with start("sleep 2 write 1 fsync 0 exit 1") as (world, machine, _):
+    with (  # noqa: PT031 - the world warns at its end
+        pytest.warns(UntestedWarning, match="pages on a has exited with status 1"),
+        start("sleep 2 write 1 fsync 0 exit 1") as (world, machine, _),
+    ):
         machine.disk.faults.sync_error_per_million = 1_000_000
         world.run_for(2.0)
         machine.disk.faults.heal()

@@ -40,6 +40,7 @@ from kactors.testing.raft.checks.recovery_phase import RecoveryPhase
 from kactors.testing.raft.simulation import world
 from kactors.testing.raft.simulation.world import Conduct
 from tests.guides.programs import load
+from tests.testing.sweeps.test_sweep import called_with
 
 Plain: Any = load("plain_raft").Raft
 
@@ -333,7 +334,7 @@ def test_the_goals_after_a_known_one_are_checked(monkeypatch: pytest.MonkeyPatch
 
 def test_a_hunt_in_python_counts_accepted_failures_and_warns_of_unused_ids() -> None:
     accepted = ["member-stopped:ValueError:*", "typo"]
-    with pytest.warns(NotChecked, match="typo matches no finding"):
+    with called_with(), pytest.warns(NotChecked, match="typo matches no finding"):
         result = hunt(0, range(2), Raising, Scope(members=(3,)), accepted=accepted)
 
     (finding,) = result.accepted_findings
@@ -397,8 +398,9 @@ def test_the_state_machine_explains_a_failure_with_a_schedule_that_repeats_it() 
     with pytest.raises(PropertyBroken) as raised:
         begun(Raising)
     assert str(raised.value).count("KeyError: ") == 1
-    accepting = begun(Raising, accepted=["member-stopped:ValueError:*"])
-    accepting.teardown()
+    with called_with():  # or the session would list the accepted finding
+        accepting = begun(Raising, accepted=["member-stopped:ValueError:*"])
+        accepting.teardown()
     assert accepting.world.accepted
 
 
