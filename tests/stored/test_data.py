@@ -104,9 +104,9 @@ def test_etcd_has_its_keys_and_their_history(file, from_snapshot, tmp_path):
 def test_a_cluster_comes_up_with_its_objects(file, tmp_path):
     data = unpacked(file, tmp_path)
     tomorrow = datetime.now(UTC) + timedelta(days=1)  # noqa: TID251 - the cluster is live
-    for authority in data.rglob("ca.crt"):
-        if load_certificate(authority).not_valid_after_utc < tomorrow:
-            authority.unlink()  # `kactors up` makes a new one for the stored key
+    if load_certificate(data / "pki" / "ca.crt").not_valid_after_utc < tomorrow:
+        for certificate in data.rglob("*.crt"):
+            certificate.unlink()  # `kactors up` renews an authority only if it is missing
     settings = json.loads((data / "cluster.json").read_text())
     master, node, https = free_endpoints(3, str(data))
     settings["endpoints"] = {"m1": master, "n1": node}
