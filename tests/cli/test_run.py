@@ -72,12 +72,7 @@ def test_a_scenario_that_does_not_ends_with_1(folder: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("command", "option"),
-    [
-        ("run", "--junit"),
-        pytest.param("run", "--timeline", marks=pytest.mark.nightly),
-        pytest.param("replay", "--report", marks=pytest.mark.nightly),
-    ],
+    ("command", "option"), [("run", "--junit"), ("run", "--timeline"), ("replay", "--report")]
 )
 def test_a_printed_result_is_not_followed_by_text(folder: Path, command: str, option: str) -> None:
     done = call(command, folder / "tiny.py", option, "-")

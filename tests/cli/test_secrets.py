@@ -231,13 +231,7 @@ def test_an_error_shows_no_value(mistake: str) -> None:
 
 @pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
 @pytest.mark.parametrize(
-    "setting",
-    [
-        f"password={MARK}",
-        f"password=a,{MARK}",
-        pytest.param(f"password=*{MARK}", marks=pytest.mark.nightly),
-        pytest.param(f"password:{MARK}", marks=pytest.mark.nightly),
-    ],
+    "setting", [f"password={MARK}", f"password=a,{MARK}", f"password=*{MARK}", f"password:{MARK}"]
 )
 def test_an_error_of_helm_shows_no_value(setting: str) -> None:
     Path("chart/templates").mkdir(parents=True)

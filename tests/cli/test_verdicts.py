@@ -73,9 +73,7 @@ def test_strict_makes_a_warning_inconclusive():
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("jobs_here")
-@pytest.mark.parametrize(
-    "command", [["run"], pytest.param(["hunt", "--seeds", "0:2"], marks=pytest.mark.nightly)]
-)
+@pytest.mark.parametrize("command", [["run"], ["hunt", "--seeds", "0:2"]])
 def test_a_fault_after_the_end_of_the_run_is_inconclusive(command):
     done = call(*command, file(LATE), "--json", "-")
 

@@ -161,7 +161,7 @@ def test_programs_connect_by_ipv6(alone: SimulatedCluster) -> None:
     assert found == [one, one, b"HTTP/1.1 200 OK\r\n"]
 
 
-@pytest.mark.parametrize("mode", ["VIP", pytest.param("Proxy", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("mode", ["VIP", "Proxy"])
 def test_a_load_balancer_follows_the_families_of_its_service(mode: str) -> None:
     """A second address comes and goes with the policy; the first one stays, and all lead there."""
     cloud = CloudOptions(ip_mode=mode)

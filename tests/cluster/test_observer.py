@@ -162,7 +162,7 @@ OUTAGES = {
     ("outage", "detail"),
     [
         ("the only member", "exact"),
-        pytest.param("all members", "fast", marks=pytest.mark.nightly),
+        ("all members", "fast"),
         ("only a member that lags is left", "exact"),
         pytest.param("the only member", "fast", marks=pytest.mark.nightly),
         pytest.param("all members", "exact", marks=pytest.mark.nightly),

@@ -184,9 +184,7 @@ def damage(site, key, data):
     assert site.run(saves.submit, Row(key, tables(site).versions[key] + 1, data))
 
 
-@pytest.mark.parametrize(
-    "data", [b"\x02damaged", pytest.param(b"\x63of a later format", marks=pytest.mark.nightly)]
-)
+@pytest.mark.parametrize("data", [b"\x02damaged", b"\x63of a later format"])
 @pytest.mark.parametrize("has_waiting_post", [False, True])
 def test_an_unreadable_sender_holds_up_neither_other_senders_nor_listings(data, has_waiting_post):
     site, request = Site(Scripted), post("sum", Append("a", 0.01))

@@ -69,17 +69,7 @@ def test_images_in_use_stay_beyond_the_limit(tmp_path, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "pattern",
-    [
-        "*/usr/base",
-        "*/usr",
-        pytest.param("*/app", marks=pytest.mark.nightly),
-        "*.contents",
-        "*.json",
-        "*.use",
-        "*",
-        pytest.param("..", marks=pytest.mark.nightly),
-    ],
+    "pattern", ["*/usr/base", "*/usr", "*/app", "*.contents", "*.json", "*.use", "*", ".."]
 )
 def test_an_image_is_complete_again_after_any_part_of_the_cache_was_deleted(tmp_path, pattern):
     load_images(archive(tmp_path, "app"))

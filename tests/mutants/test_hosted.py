@@ -33,7 +33,10 @@ def test_the_lot_gives_two_sets_of_twenty_that_share_no_mutant():
 
 @pytest.mark.parametrize(
     ("name", "rule"),
-    [("half-is-a-majority", "quorum"), ("term-forgotten-at-restart", "durability")],
+    [
+        ("half-is-a-majority", "quorum"),
+        pytest.param("term-forgotten-at-restart", "durability", marks=pytest.mark.nightly),
+    ],
 )
 def test_the_first_checks_find_a_mutant(name, rule):
     mutant = load_corpus("tests.mutants.hosted.working").named(name)
@@ -100,6 +103,7 @@ def test_a_change_of_leaders_reveals_a_mistake(mistake):
     assert rule in found.violation.invariant
 
 
+@pytest.mark.nightly
 def test_a_leader_that_repeats_lost_entries_only_with_the_next_write_fails_a_quiet_end():
     server = load_implementation(SERVER)
     lose = RaftFault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=200), RaftFault(Kind.BURST)

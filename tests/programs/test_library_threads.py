@@ -64,15 +64,7 @@ def test_the_test_cannot_wait_for_the_reader_of_a_file(world):
         files[0].readline()
 
 
-@pytest.mark.parametrize(
-    "mode",
-    [
-        "wb",
-        pytest.param("rwb", marks=pytest.mark.nightly),
-        pytest.param("w", marks=pytest.mark.nightly),
-        "rw",
-    ],
-)
+@pytest.mark.parametrize("mode", ["wb", "rwb", "w", "rw"])
 def test_the_buffer_of_a_killed_programs_socket_is_dropped_in_silence(world, monkeypatch, mode):
     files, errors = [], []
 

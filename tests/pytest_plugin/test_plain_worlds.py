@@ -87,10 +87,7 @@ def test_it(error):
 """
 
 
-@pytest.mark.parametrize(
-    ("options", "failed"),
-    [((), 1), pytest.param(("--kactors-strict",), 2, marks=pytest.mark.nightly)],
-)
+@pytest.mark.parametrize(("options", "failed"), [((), 1), (("--kactors-strict",), 2)])
 def test_unhandled_errors_are_reported_in_a_world_that_is_never_closed(pytester, options, failed):
     pytester.makepyfile(OPEN_WORLDS)
 

@@ -85,12 +85,7 @@ def test_the_same_seed_gives_the_same_result_in_any_number_of_processes(drained)
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "verdict"),
-    [
-        pytest.param("1m", "held", marks=pytest.mark.nightly),
-        ("2s", "violated"),
-        ("web:drain=any", "held"),
-        pytest.param("rollout=1m", "violated", marks=pytest.mark.nightly),
-    ],
+    [("1m", "held"), ("2s", "violated"), ("web:drain=any", "held"), ("rollout=1m", "violated")],
 )
 def test_an_outage_within_its_limit_is_no_finding(drained, monkeypatch, limit, verdict):
     monkeypatch.setattr("kactors.resilience.check.run_trial", lambda *_, **__: drained.trial)
@@ -339,7 +334,10 @@ def test_a_rollout_is_not_stuck_while_a_container_waits_for_a_slow_sidecar():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("tolerations", "start_s", "evicted_s"),
-    [([{"tolerationSeconds": 120}, {}], 10, 165), ([], 600, 345)],
+    [
+        ([{"tolerationSeconds": 120}, {}], 10, 165),
+        pytest.param([], 600, 345, marks=pytest.mark.nightly),
+    ],
 )
 def test_an_outage_that_kubernetes_ends_late_does_not_last_forever(tolerations, start_s, evicted_s):
     web = Web()
@@ -430,11 +428,7 @@ def test_braces_are_no_placeholders_in_sarif(single):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("replicas", "fail_on", "verdict"),
-    [
-        (1, "advice", "inconclusive"),
-        pytest.param(2, "broken", "inconclusive", marks=pytest.mark.nightly),
-        (2, "advice", "violated"),
-    ],
+    [(1, "advice", "inconclusive"), (2, "broken", "inconclusive"), (2, "advice", "violated")],
 )
 def test_a_run_whose_process_dies_twice_is_missing(monkeypatch, replicas, fail_on, verdict):
     """With two replicas, it is a run that verifies the fix."""

@@ -135,10 +135,8 @@ def test_variables_in_the_descriptions_of_a_crd_cause_no_warning():
     ("name", "other", "namespace"),
     [
         ("team-a-charts", "team-b-charts", "shop"),
-        pytest.param("registry1", "registry2", "shop", marks=pytest.mark.nightly),
-        pytest.param(
-            "prometheus-community", "prometheus-community-oci", "shop", marks=pytest.mark.nightly
-        ),
+        ("registry1", "registry2", "shop"),
+        ("prometheus-community", "prometheus-community-oci", "shop"),
         ("team-chart", "team-charts", "bank"),
     ],
 )

@@ -301,12 +301,9 @@ def test_a_link_that_leads_to_another_folder_of_a_chart_is_a_change():
     "files",
     [
         {},
-        pytest.param(
-            {"web/kustomization.yaml": {"resources": ["all.yaml", "link.yaml"]}},
-            marks=pytest.mark.nightly,
-        ),
+        {"web/kustomization.yaml": {"resources": ["all.yaml", "link.yaml"]}},
         {"flux.yaml": flux_kustomization("web", "web")},
-        pytest.param({"argo.yaml": application(path="web")}, marks=pytest.mark.nightly),
+        {"argo.yaml": application(path="web")},
     ],
 )
 def test_a_link_to_a_manifest_is_one_of_its_folder(files):
@@ -955,9 +952,7 @@ def test_a_name_that_another_application_gets_in_the_same_change_is_no_typo(name
     ("user", "old", "new"),
     [
         ([ingress("db", 5432)], service(), service(port=1)),
-        pytest.param(
-            using_settings(), SETTINGS, SETTINGS | {"data": {"b": "1"}}, marks=pytest.mark.nightly
-        ),
+        (using_settings(), SETTINGS, SETTINGS | {"data": {"b": "1"}}),
     ],
     ids=["port", "key"],
 )

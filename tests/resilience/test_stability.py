@@ -304,6 +304,7 @@ def test_a_stuck_event_excuses_no_avoidable_outage(stuck, new, event):
     ).failing_cells
 
 
+@pytest.mark.nightly
 @small_cluster()
 def test_a_stuck_rollout_does_not_excuse_the_removal_of_a_readiness_probe():
     old, new = (MISTAKES["one_pod_in_each_zone"].objects(right=right) for right in (False, True))

@@ -106,9 +106,7 @@ def test_each_unread_application_has_to_be_accepted(code):
 @pytest.mark.slow
 @pytest.mark.reports("application-not-rendered")
 @pytest.mark.usefixtures("read")
-@pytest.mark.parametrize(
-    "options", [(), pytest.param(("--charts", "../charts"), marks=pytest.mark.nightly)]
-)
+@pytest.mark.parametrize("options", [(), ("--charts", "../charts")])
 def test_an_app_of_apps_does_not_pass_with_only_its_own_workload(options):
     write_chart("root")
     write({"root/templates/shop.yaml": application("shop", path="apps/shop")})

@@ -57,14 +57,7 @@ def _project(tmp_path, monkeypatch):
 
 
 @pytest.mark.reports("goal-violated")
-@pytest.mark.parametrize(
-    "line",
-    [
-        "run shop.py",
-        "hunt shop.py --runs=2 -j1",
-        pytest.param("replay shop.py", marks=pytest.mark.nightly),
-    ],
-)
+@pytest.mark.parametrize("line", ["run shop.py", "hunt shop.py --runs=2 -j1", "replay shop.py"])
 def test_accepting_the_first_violation_reveals_the_second(line):
     assert invoke(line)[:2] == (1, {EARLY: False})
     assert invoke(f"{line} --accept-file=known.txt")[:2] == (1, {EARLY: True, LATE: False})

@@ -221,7 +221,7 @@ def test_kinds_of_one_name_in_two_groups_are_different_objects():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("server_side", [pytest.param(False, marks=pytest.mark.nightly), True])
+@pytest.mark.parametrize("server_side", [False, True])
 def test_an_overloaded_api_server_does_not_refuse_a_release(monkeypatch, server_side):
     async def send(*_):
         raise TooManyRequests("try again")

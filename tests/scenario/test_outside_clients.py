@@ -62,7 +62,7 @@ def down(node):
 @pytest.mark.parametrize(
     "scenario",
     [
-        pytest.param(balanced("Cluster"), id="nothing happens"),
+        pytest.param(balanced("Cluster"), id="nothing happens", marks=pytest.mark.nightly),
         pytest.param(balanced("Cluster", calls=outside(path="/")), id="a page"),
         pytest.param(balanced(pods=1, hook_s=15, script=ROLLOUT), id="a rollout with a hook"),
         pytest.param(
@@ -70,7 +70,11 @@ def down(node):
             id="a command sleeps",
         ),
         pytest.param(balanced(pods=1, mode="Proxy"), id="a node never had a pod"),
-        pytest.param(balanced(hook_s=15, script=DRAIN), id="the hook outlasts the checks"),
+        pytest.param(
+            balanced(hook_s=15, script=DRAIN),
+            id="the hook outlasts the checks",
+            marks=pytest.mark.nightly,
+        ),
         pytest.param(
             balanced(hook_s=15, script=DRAIN, calls=outside(keep_alive=True)), id="kept alive"
         ),

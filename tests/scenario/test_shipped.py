@@ -59,9 +59,7 @@ def test_the_list_has_names_that_can_be_run() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "file", ["a folder/my shop's tiny-two.py", pytest.param("-dash.py", marks=pytest.mark.nightly)]
-)
+@pytest.mark.parametrize("file", ["a folder/my shop's tiny-two.py", "-dash.py"])
 def test_the_line_that_makes_a_run_again_works_for_any_file(tmp_path: Path, file: str) -> None:
     """The names of the file and of its scenario make no difference."""
     path = Path(file)

@@ -142,7 +142,11 @@ def test_another_plan_keeps_the_faults_of_added_hosts():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "fault",
-    [Bounce("b", **LONG), cut_zone(GROWING, "b", **LONG), Drop(Messages(source="b"), **LONG)],
+    [
+        Bounce("b", **LONG),
+        cut_zone(GROWING, "b", **LONG),
+        pytest.param(Drop(Messages(source="b"), **LONG), marks=pytest.mark.nightly),
+    ],
 )
 def test_a_fault_of_a_zone_strikes_the_nodes_that_the_autoscaler_has_added(fault):
     outcome = Scenario(

@@ -223,10 +223,7 @@ def test_the_other_replica_takes_over() -> None:
     "gangs",
     [
         Profile(multi_point=(*DEFAULT_PLUGINS, PluginChoice("GangScheduling"))),
-        pytest.param(
-            Profile(points={"preEnqueue": PointChoice(enabled=(PluginChoice("GangScheduling"),))}),
-            marks=pytest.mark.nightly,
-        ),
+        Profile(points={"preEnqueue": PointChoice(enabled=(PluginChoice("GangScheduling"),))}),
     ],
 )
 def test_a_scheduler_knows_the_pod_groups_in_its_second_term(gangs: Profile) -> None:

@@ -59,7 +59,7 @@ def overload(random):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(usually(3, nightly=40)))
+@pytest.mark.parametrize("seed", range(usually(1, nightly=40)))
 def test_adding_removing_or_reordering_policies_changes_no_column(seed):
     random = Random(seed)
     workload = (f"--generate={overload(random)}", "--pods=20", "--nodes=2")

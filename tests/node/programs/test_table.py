@@ -40,10 +40,7 @@ def test_virtual_time_gives_the_expected_observations(row, observed):
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("observed")
-@pytest.mark.parametrize(
-    "account",
-    ["ordinary user", pytest.param("ordinary user with subuid", marks=pytest.mark.nightly)],
-)
+@pytest.mark.parametrize("account", ["ordinary user", "ordinary user with subuid"])
 def test_an_ordinary_user_unpacks_images_and_runs_them(account, tmp_path):
     """Without a range of further users, all files are those of the container's user."""
     has_range = ACCOUNTS[account].subordinate_users

@@ -129,11 +129,7 @@ def test_a_copy_of_a_run_has_files_of_its_own() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "inside",
-    [False, pytest.param(True, marks=pytest.mark.nightly)],
-    ids=["elsewhere", "in the start folder"],
-)
+@pytest.mark.parametrize("inside", [False, True], ids=["elsewhere", "in the start folder"])
 @pytest.mark.parametrize("line", ["env python3 -m tool", "sh -c 'python3 -m tool'", "./script"])
 def test_the_active_virtual_environment_is_used(
     line: str, inside: bool, run: Run, start: Path, monkeypatch: pytest.MonkeyPatch

@@ -54,14 +54,10 @@ class Polled(serving.Answering):
 @pytest.mark.parametrize(
     "style",
     [
-        serving.Answering,
-        serving.Awaiting,
-        pytest.param(serving.CallingBack, marks=pytest.mark.nightly),
-        serving.Replying,
-        pytest.param(serving.NumberedReplies, marks=pytest.mark.nightly),
-        pytest.param(Polled, marks=pytest.mark.nightly),
+        serving.Answering, serving.Awaiting, serving.CallingBack, serving.Replying,
+        serving.NumberedReplies, Polled,
     ],
-)
+)  # fmt: skip
 @pytest.mark.objects(Guarantee.CONFIRMED_SURVIVES)
 def test_a_confirmation_before_the_commit_is_found(style):
     class Hasty(style):

@@ -125,9 +125,7 @@ def dequeues_the_newest(self):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["registers", "appends", "transactions", "queue"])
-@pytest.mark.parametrize(
-    "promise", ["linearizable", pytest.param("durable", marks=pytest.mark.nightly)]
-)
+@pytest.mark.parametrize("promise", ["linearizable", "durable"])
 def test_a_correct_store_passes(workload, promise):
     outcome = run(store_of(promise=promise), workload=workload, seconds=1.5)
 

@@ -305,15 +305,7 @@ def test_a_failure_without_faults_says_so():
 
 
 @slow
-@pytest.mark.parametrize(
-    "result",
-    [
-        False,
-        pytest.param(0, marks=pytest.mark.nightly),
-        pytest.param([], marks=pytest.mark.nightly),
-        np.array([True, False]),
-    ],
-)
+@pytest.mark.parametrize("result", [False, 0, [], np.array([True, False])])
 def test_a_check_that_returns_a_false_value_has_failed(result):
     assert f"the check has returned {result!r}" in failure_of("", check=lambda: result)
 

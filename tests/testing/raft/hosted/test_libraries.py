@@ -93,10 +93,7 @@ def test_a_worker_gets_the_calibration_and_makes_the_same_runs(tmp_path, monkeyp
     "glue",
     [
         "import library\nassert next(library.NUMBERS) == 0",
-        pytest.param(
-            "os.environ['MODE'] = 'own'\nimport library\nassert library.MODE == 'own'",
-            marks=pytest.mark.nightly,
-        ),
+        "os.environ['MODE'] = 'own'\nimport library\nassert library.MODE == 'own'",
     ],
     ids=["a counter", "a variable that the member sets"],
 )

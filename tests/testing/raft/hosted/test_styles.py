@@ -468,10 +468,7 @@ def test_a_hunt_in_which_a_run_ends_early_is_inconclusive(tmp_path, monkeypatch)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("call", "last"),
-    [("os._exit", "bye"), pytest.param("os.sys.exit", "SystemExit: 3", marks=pytest.mark.nightly)],
-)
+@pytest.mark.parametrize(("call", "last"), [("os._exit", "bye"), ("os.sys.exit", "SystemExit: 3")])
 def test_a_process_that_exits_is_a_failure(tmp_path, monkeypatch, call, last):
     exits = (
         "        self.heard.set()\n        if start",
