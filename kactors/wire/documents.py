@@ -122,8 +122,10 @@ def decoded(data: bytes, *, lenient: bool = False) -> str:
     """Return the text of a file, as `decode_text` does, with the error of a document.
 
     Raises:
-        MalformedDocument: the bytes are not text.
+        MalformedDocument: the bytes are not text, or not text that kubectl reads.
     """
+    if not lenient and data[:2].count(0) == 1:  # an ASCII character in UTF-16
+        raise MalformedDocument("this text is UTF-16 without a byte-order mark: save it as UTF-8")
     try:
         return decode_text(data, lenient=lenient)
     except NotText as problem:

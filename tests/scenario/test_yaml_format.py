@@ -121,9 +121,9 @@ def test_a_mapping_of_values_for_a_chart_is_referred_to_their_form(values):
         read(f"{HEADER}workload: [{{path: ., set: {values}}}]")
 
 
-def test_the_name_of_the_original_is_not_part_of_a_description():
-    text = f"# No call was served.\n# Original: port.yaml\n{HEADER}replay: {{seed: 0}}"
-    loaded = load(Path("small.yaml"), text=text)
+def test_the_description_of_a_replay_file_is_its_failure_without_causes_and_original():
+    comment = "# No call was served.\n# Trigger: a crash\n# Original: port.yaml\n"
+    loaded = load(Path("small.yaml"), text=f"{comment}{HEADER}replay: {{seed: 0}}")
     assert (loaded.about, loaded.original) == ("No call was served.", "port.yaml")
 
 

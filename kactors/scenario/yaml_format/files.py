@@ -124,8 +124,11 @@ def _document_form() -> Record:
 
 def _make_document(arguments: dict[str, Any], place: Place) -> ScenarioDocument:
     del arguments["apiVersion"], arguments["kind"]
-    description = arguments.pop("description", None) or _leading_comment(place)
     replay = arguments.pop("replay", None)
+    comment = _leading_comment(place)
+    if replay is not None:  # the further lines explain the failure, as the run will do again
+        comment = comment.strip().partition("\n")[0]
+    description = arguments.pop("description", None) or comment
     try:
         scenario = Scenario(**{**arguments, "name": _name_in(place)})
     except KactorsError as problem:

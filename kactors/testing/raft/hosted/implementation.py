@@ -227,8 +227,9 @@ class HostedRaft(Adapter):
         if not self.saves:
             yield Notice(
                 "restarts-not-tested",
-                f"{self.name} writes no file, so no member was restarted; Raft needs its term, "
-                "vote and log after a restart, so let it save them in the folder that start() gets",
+                f"{self.name} writes no file, so only --fault restarts its members; Raft needs its "
+                "term, vote and log after a restart, so let it save them in the folder that "
+                "start() gets",
             )
         if not self._is_timeout_known:
             yield Notice(

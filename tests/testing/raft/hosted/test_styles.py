@@ -103,7 +103,7 @@ def test_a_raft_that_writes_no_file_is_not_restarted(tmp_path, monkeypatch):
     schedule = raft.fit(STORM)
 
     assert Kind.BOUNCE not in {fault.kind for fault in schedule.faults}
-    assert "no member was restarted" in " ".join(run(schedule, raft).limits)
+    assert "only --fault restarts its members" in " ".join(run(schedule, raft).limits)
 
 
 @pytest.mark.slow
