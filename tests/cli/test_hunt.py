@@ -110,7 +110,7 @@ def test_an_interrupt_leaves_what_is_known(tmp_path: Path, signal: str) -> None:
     )
     out = tmp_path / "out.json"
     done = subprocess.run(
-        [sys.executable, "-c", INTERRUPTIBLE, "hunt", str(tmp_path / "tiny.py"), "--seeds",
+        [sys.executable, "-c", INTERRUPTIBLE, "hunt", str(tmp_path / "tiny.py"), "--runs",
          "100000", "--jobs", "1", "--json", str(out)],
         check=False, capture_output=True, text=True,
     )  # fmt: skip
@@ -129,7 +129,7 @@ def test_an_interrupt_loses_no_failure(tmp_path: Path) -> None:
     runs.mkdir()
     (tmp_path / "failing.py").write_text(FAILING + IMPATIENT.format(runs=str(runs)))
     done = subprocess.run(
-        [sys.executable, "-c", INTERRUPTIBLE, "hunt", str(tmp_path / "failing.py"), "--seeds",
+        [sys.executable, "-c", INTERRUPTIBLE, "hunt", str(tmp_path / "failing.py"), "--runs",
          "100000", "--jobs", "1", "--shrink", "--replays", str(tmp_path / "replays")],
         check=False, capture_output=True, text=True,
     )  # fmt: skip

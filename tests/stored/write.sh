@@ -35,7 +35,7 @@ write_scenario() { kactors run one_pod.py; keep scenario.py replays/*.py; }
 write_yaml() { kactors run one-pod.yaml; keep scenario.yaml replays/*.yaml; }
 write_module() { kactors run one_pod:SCENARIO; keep module.py replays/*.py; }
 write_shrink() { kactors shrink one_pod.py --runs 2 --out small.py; keep shrink.py small.py; }
-write_hunt() { kactors hunt stormy.py --seeds 1 --jobs 1 $no_shrink --replays replays; keep hunt.py replays/*.py; }
+write_hunt() { kactors hunt stormy.py --seeds 0:1 --jobs 1 $no_shrink --replays replays; keep hunt.py replays/*.py; }
 write_corpus() { kactors corpus --only k8s#24597 --jobs 1 $no_shrink --replays replays; keep corpus.py replays/*.py; }
 write_perturb() {
     kactors perturb --samples database.yaml --program "python polling_operator.py" \
