@@ -236,8 +236,10 @@ def test_a_failure_is_on_disk_before_it_is_shrunk(
 @pytest.mark.usefixtures("jobs_here")
 def test_the_first_explanation_is_shown_if_the_last_is_cut_off(monkeypatch):
     monkeypatch.setattr(RaftSource, "document", Mock(side_effect=["The first one.", TimeUp()]))
+    answers = chain([False] * 3, repeat(True))  # the limit passes after three attempts to shrink
+    monkeypatch.setattr(runner.Runner, "is_late", lambda _: next(answers))
     with MUTANT.apply():
-        result = run("hunt")
+        result = run("hunt", "--max-time", "1h")
 
     assert "Before shrinking:\nThe first one." in result.stdout
 
