@@ -62,6 +62,7 @@ def test_a_guests_cart_moves_to_the_customer():
         assert site.run(site.client.ids, site.kind) == ["ada"]
 
 
+@pytest.mark.nightly
 @pytest.mark.slow
 @pytest.mark.live
 def test_the_shop_survives_a_kill_and_takes_a_fourth_host(tmp_path):

@@ -122,6 +122,7 @@ def test_no_world_outlives_its_run(tmp_path, monkeypatch, imports):
     assert not [world for world in worlds if world.implementation is raft]
 
 
+@pytest.mark.nightly
 def test_fastapi_and_httpx_add_less_than_half_to_the_work_of_a_run(tmp_path, monkeypatch):
     def work(glue):
         raft = load_variant(tmp_path, monkeypatch, glue=glue)
