@@ -53,7 +53,7 @@ MISTAKES = {
     ),
     "false refusal": (
         "set_exception(TimeoutError())",
-        "set_exception(__import__('kactors.testing.raft').testing.raft.Refused())",
+        "set_exception(__import__('kactors.testing.raft').testing.raft.CommandRefused())",
     ),
     "local read": (
         "return (await self.execute(None)).get(key)",
