@@ -35,6 +35,7 @@ def test_a_member_of_pysyncobj_forgets_its_term(monkeypatch: pytest.MonkeyPatch)
         survives(smallest, Raft)
 
 
+@pytest.mark.nightly
 @needs_servers
 def test_celery_loses_a_task_that_was_just_popped(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path

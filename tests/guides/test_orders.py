@@ -10,7 +10,7 @@ from tests.guides.programs import GUIDES
 from tests.testing.installed_servers import needs_servers
 from tests.testing.sweeps.test_sweep import called_with
 
-pytestmark = [pytest.mark.slow, needs_servers]
+pytestmark = [pytest.mark.slow, pytest.mark.nightly, needs_servers]
 
 
 @pytest.fixture

@@ -12,7 +12,6 @@ from kactors import faults
 from kactors.faults import UntestedWarning
 from kactors.programs import ProgramError
 from tests.guides.programs import GUIDES, REFERENCE, TUTORIAL, with_diffs
-from tests.seeds import usually
 from tests.testing.sweeps.test_sweep import called_with
 
 TEXT = (TUTORIAL / "services.md").read_text() + (REFERENCE / "testing.md").read_text()
@@ -63,10 +62,15 @@ def test_the_fixes_work(examples: tuple[Any, Any]) -> None:
 
     for example in examples:
         example()
-    with (
-        called_with(runs=usually(3, nightly=200)),
-        pytest.warns(UntestedWarning, match="not tried"),
-    ):
+
+
+@pytest.mark.slow
+@pytest.mark.nightly
+@pytest.mark.usefixtures("examples")
+def test_the_sweep_passes_with_the_fixes() -> None:
+    Path("wallet.py").write_text(with_diffs(Path("wallet.py").read_text(), TEXT))
+
+    with called_with(runs=200), pytest.warns(UntestedWarning, match="not tried"):
         runpy.run_path("test_sweep.py")["test_each_ticket_is_charged_once"]()
 
 
