@@ -26,7 +26,7 @@ from kactors.programs.native import NativeUnavailable, check_available
 from kactors.testing.sweeps.start import Start
 from tests.guides.programs import GUIDES
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("young_garbage_only")]
 
 PACKAGE = """
 import os, random
