@@ -102,7 +102,7 @@ def test_each_kind_of_fault_finds_a_bug(bug, kind, words):
 
 
 @slow
-@pytest.mark.parametrize("seed", range(usually(2, nightly=6)))
+@pytest.mark.parametrize("seed", range(usually(1, nightly=6)))
 @pytest.mark.parametrize("prefix", ["", pytest.param("env ", marks=needs_tracer)])
 def test_a_single_write_without_a_sync_is_lost_with_every_seed(seed, prefix):
     Path("once.py").write_text(ONCE)
@@ -609,7 +609,10 @@ def sweep_job(seconds, check):
 
 
 @slow
-@pytest.mark.parametrize("seconds", [pytest.param(1, marks=pytest.mark.nightly), 8, 100])
+@pytest.mark.parametrize(
+    "seconds",
+    [pytest.param(1, marks=pytest.mark.nightly), pytest.param(8, marks=pytest.mark.nightly), 100],
+)
 def test_work_that_goes_on_after_the_workload_gets_faults(seconds):
     def check(world):
         time.sleep(seconds + 2)
