@@ -257,4 +257,11 @@ bool counts_in_memory(struct thread *t, uint64_t at) {
   return (instruction_at(t, at) & 0x3f20fc1f) == 0x3820001f;
 }
 
+/* Without a lock, a value has to be loaded into a register first. */
+uint64_t counter_address(struct thread *t, const struct user_regs_struct *regs) {
+  (void)t;
+  (void)regs;
+  return 0;
+}
+
 #endif

@@ -89,5 +89,8 @@ bool prepare_step(struct thread *t, struct user_regs_struct *regs);
 /* Returns whether an instruction adds to memory atomically: a loop with one may count without a
  * trace in its registers. */
 bool counts_in_memory(struct thread *t, uint64_t at);
+/* Returns the address to which the next instruction adds without a lock; 0 for other instructions.
+ * Only the value there tells a counter from a reference count, which each round restores. */
+uint64_t counter_address(struct thread *t, const struct user_regs_struct *regs);
 
 #endif

@@ -46,13 +46,16 @@ static uint64_t mixed(uint64_t sum, const void *data, size_t size) {
   return sum;
 }
 
-/* Returns a hash of what a loop that makes progress would change: all registers, and the top of the stack. */
+/* Returns a hash of what a loop that makes progress would change: all registers, the top of the stack, and a counter. */
 static uint64_t hash_of_state(struct thread *t, struct user_regs_struct regs) {
   unsigned char state[REGISTER_STATE_SIZE];
   char stack[384];
   size_t size = write_register_state(t->tid, regs, state);
   read_memory(&processes[t->process], regs.rsp - 128, stack, sizeof stack);
-  return mixed(mixed(1, state, size), stack, sizeof stack);
+  uint64_t hash = mixed(mixed(1, state, size), stack, sizeof stack);
+  uint64_t counter = 0, address = counter_address(t, &regs);
+  if (!address || !read_memory(&processes[t->process], address, &counter, sizeof(uint32_t))) return hash;
+  return mixed(hash, &counter, sizeof counter);
 }
 
 /* Runs one instruction. Returns false, and keeps the report, if the thread stops for another reason. */

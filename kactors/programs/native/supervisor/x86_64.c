@@ -117,4 +117,46 @@ bool counts_in_memory(struct thread *t, uint64_t at) {
          (*code == 0x01 || *code == 0x29 || *code == 0x81 || *code == 0x83 || *code == 0xff);
 }
 
+/* Returns a register by its number in an instruction. */
+static uint64_t numbered_register(const struct user_regs_struct *regs, unsigned number) {
+  const uint64_t values[] = {regs->rax, regs->rcx, regs->rdx, regs->rbx, regs->rsp, regs->rbp,
+                             regs->rsi, regs->rdi, regs->r8,  regs->r9,  regs->r10, regs->r11,
+                             regs->r12, regs->r13, regs->r14, regs->r15};
+  return values[number];
+}
+
+/* Source: Intel's manual, volume 2, chapter 2: the prefix REX, and the bytes ModR/M and SIB. */
+uint64_t counter_address(struct thread *t, const struct user_regs_struct *regs) {
+  unsigned char bytes[8] = {0};
+  read_memory(&processes[t->process], regs->rip, bytes, sizeof bytes);
+  const unsigned char *code = bytes;
+  unsigned rex = (*code & 0xf0) == 0x40 ? *code++ : 0;
+  unsigned opcode = code[0], mode = code[1] >> 6, operation = code[1] >> 3 & 7, base = code[1] & 7;
+  code += 2;
+  unsigned constant_size = opcode == 0x81 ? 4 : opcode == 0x83 ? 1 : 0;
+  bool adds_register = opcode == 0x01 || opcode == 0x29;
+  bool adds_constant = constant_size && (operation == 0 || operation == 5);
+  bool adds_one = opcode == 0xff && operation <= 1;
+  if (mode == 3 || !(adds_register || adds_constant || adds_one))
+    return 0;
+
+  uint64_t address = 0;
+  bool has_index_byte = base == 4;
+  if (has_index_byte) {
+    unsigned index = (*code >> 3 & 7) | (rex & 2) << 2;
+    if (index != 4)
+      address = numbered_register(regs, index) << (*code >> 6);
+    base = *code++ & 7;
+  }
+  bool has_base = mode != 0 || base != 5;
+  if (has_base)
+    address += numbered_register(regs, base | (rex & 1) << 3);
+  else if (!has_index_byte) /* relative to the next instruction */
+    address = regs->rip + (uint64_t)(code - bytes) + 4 + constant_size;
+  int32_t displacement = mode == 1 ? (int8_t)*code : 0;
+  if (mode == 2 || !has_base)
+    memcpy(&displacement, code, sizeof displacement);
+  return address + (uint64_t)(int64_t)displacement;
+}
+
 #endif
