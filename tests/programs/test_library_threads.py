@@ -184,7 +184,7 @@ def test_a_copy_of_a_shared_package_is_a_warning_only_if_it_differs(run, tmp_pat
     copy = shutil.copytree(attrs.__path__[0], tmp_path / "lib/attrs")
     assert run("", PYTHONPATH=str(copy.parent)) == ("", "")
     (copy / "validators.py").write_text("")
-    assert "shares the attrs" in run("", PYTHONPATH=str(copy.parent))[1]
+    assert "no effect on the module attrs" in run("", PYTHONPATH=str(copy.parent))[1]
 
 
 def test_the_class_of_locks_stays_usable_for_mocks_and_checkers(run):
