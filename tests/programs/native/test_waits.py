@@ -175,7 +175,13 @@ def test_a_program_that_computes_for_ever_ends_the_run(
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "part",
-    ["counts_until_an_alarm", "counts_atomically", "counts_in_a_global", "counts_in_an_array"],
+    [
+        "counts_until_an_alarm",
+        "counts_atomically",
+        "counts_in_a_global",
+        "counts_in_an_array",
+        "counts_in_a_short_of_its_thread",
+    ],
 )
 def test_a_loop_that_counts_while_it_waits_is_interrupted_and_named(
     run: Run, c_program: Compile, monkeypatch: pytest.MonkeyPatch, part: str

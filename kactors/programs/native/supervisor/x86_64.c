@@ -125,15 +125,19 @@ static uint64_t numbered_register(const struct user_regs_struct *regs, unsigned 
   return values[number];
 }
 
-/* Source: Intel's manual, volume 2, chapter 2: the prefix REX, and the bytes ModR/M and SIB. */
+/* Source: Intel's manual, volume 2, chapter 2: the prefixes, and the bytes ModR/M and SIB. */
 uint64_t counter_address(struct thread *t, const struct user_regs_struct *regs) {
-  unsigned char bytes[8] = {0};
+  unsigned char bytes[10] = {0};
   read_memory(&processes[t->process], regs->rip, bytes, sizeof bytes);
   const unsigned char *code = bytes;
+  bool is_thread_local = *code == 0x64;
+  code += is_thread_local;
+  bool has_16_bits = *code == 0x66;
+  code += has_16_bits;
   unsigned rex = (*code & 0xf0) == 0x40 ? *code++ : 0;
   unsigned opcode = code[0], mode = code[1] >> 6, operation = code[1] >> 3 & 7, base = code[1] & 7;
   code += 2;
-  unsigned constant_size = opcode == 0x81 ? 4 : opcode == 0x83 ? 1 : 0;
+  unsigned constant_size = opcode == 0x81 ? (has_16_bits ? 2 : 4) : opcode == 0x83 ? 1 : 0;
   bool adds_register = opcode == 0x01 || opcode == 0x29;
   bool adds_constant = constant_size && (operation == 0 || operation == 5);
   bool adds_one = opcode == 0xff && operation <= 1;
@@ -156,7 +160,7 @@ uint64_t counter_address(struct thread *t, const struct user_regs_struct *regs) 
   int32_t displacement = mode == 1 ? (int8_t)*code : 0;
   if (mode == 2 || !has_base)
     memcpy(&displacement, code, sizeof displacement);
-  return address + (uint64_t)(int64_t)displacement;
+  return (is_thread_local ? regs->fs_base : 0) + address + (uint64_t)(int64_t)displacement;
 }
 
 #endif

@@ -76,13 +76,19 @@ CHECK(counts_for_ever) { for (nap(1);;) rounds++; }
 CHECK(counts_atomically) { handle(SIGALRM, 0); ualarm(1000, 0); while (!handled) __sync_fetch_and_add(&rounds, 1); }
 CHECK(counts_until_an_alarm) { handle(SIGALRM, 0); ualarm(1000, 0); while (!handled) rounds++; }
 #ifdef __x86_64__ /* Adding 256 leaves the flags, and so all registers, as they were. */
-#define ADD_IN_MEMORY(operand, ...) __asm__ volatile("addq $256, " operand : : __VA_ARGS__ : "memory", "cc")
+#define ADD_IN_MEMORY(size, operand, ...) __asm__ volatile("add" size " $256, " operand : : __VA_ARGS__ : "memory", "cc")
 #else
 #define ADD_IN_MEMORY(...) rounds++
 #endif
-CHECK(counts_in_a_global) { handle(SIGALRM, 0); ualarm(1000, 0); while (!handled) ADD_IN_MEMORY("%0", "m"(rounds)); }
+CHECK(counts_in_a_global) { handle(SIGALRM, 0); ualarm(1000, 0); while (!handled) ADD_IN_MEMORY("q", "%0", "m"(rounds)); }
 CHECK(counts_in_an_array) {
   handle(SIGALRM, 0);
   ualarm(1000, 0);
-  while (!handled) ADD_IN_MEMORY("-24(%0,%1,8)", "r"(&rounds), "r"(3L));
+  while (!handled) ADD_IN_MEMORY("q", "-24(%0,%1,8)", "r"(&rounds), "r"(3L));
+}
+static _Thread_local volatile uint16_t own_rounds;
+CHECK(counts_in_a_short_of_its_thread) {
+  handle(SIGALRM, 0);
+  ualarm(1000, 0);
+  while (!handled) ADD_IN_MEMORY("w", "%0", "m"(own_rounds));
 }
