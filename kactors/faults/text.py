@@ -223,12 +223,18 @@ def from_json(text: str) -> FaultPlan:
         SchemaError: the text is not a valid plan; the message contains the line and the field.
     """
     try:
-        plain = json.loads(text.removeprefix("\ufeff"), object_pairs_hook=_json_object)
-    except json.JSONDecodeError as exc:
-        raise SchemaError(f"this is not JSON ({exc.msg}): correct it", line=exc.lineno) from exc
+        return _plan_of(_parse_json(text), text)
     except RecursionError as exc:
         raise SchemaError("this is nested too deeply for a fault plan: flatten it") from exc
-    return _plan_of(plain, text)
+
+
+def _parse_json(text: str) -> Any:
+    try:
+        return json.loads(text.removeprefix("\ufeff"), object_pairs_hook=_json_object)
+    except json.JSONDecodeError as exc:
+        raise SchemaError(f"this is not JSON ({exc.msg}): correct it", line=exc.lineno) from exc
+    except ValueError as exc:
+        raise SchemaError("a number has too many digits: shorten it") from exc
 
 
 def _json_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:

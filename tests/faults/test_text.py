@@ -199,6 +199,8 @@ def test_yaml_that_is_no_plan_is_explained(text: str, says: str) -> None:
             "line 3, faults[0].hos: a Crash has no",
         ),
         ("[" * 100_000, "this is nested too deeply for a fault plan: flatten it"),
+        pytest.param('{"faults":' + "[" * 5000 + "]" * 5000 + "}", "too deeply", id="deep faults"),
+        pytest.param("1" * 5000, "a number has too many digits", id="a long number"),
         ('{"faults": "\\ud83d"}\t', "faults: found '\\ud83d': give a list"),
     ],
 )
