@@ -124,8 +124,11 @@ def decoded(data: bytes, *, lenient: bool = False) -> str:
     Raises:
         MalformedDocument: the bytes are not text, or not text that kubectl reads.
     """
-    if not lenient and data[:2].count(0) == 1:  # an ASCII character in UTF-16
-        raise MalformedDocument("this text is UTF-16 without a byte-order mark: save it as UTF-8")
+    first_bytes = data[:4]
+    if not lenient and first_bytes.isascii() and 0 in first_bytes:  # no mark is ASCII
+        raise MalformedDocument(
+            "this text is UTF-16 or UTF-32 without a byte-order mark, or binary: save it as UTF-8"
+        )
     try:
         return decode_text(data, lenient=lenient)
     except NotText as problem:

@@ -106,7 +106,7 @@ def test_merged_keys_count_in_the_order_in_which_they_stand() -> None:
         ("a: 1\nb: 1\na: 2", "duplicate key 'a'", 3),
         ('{"a": 1, "a": 2}', "duplicate key 'a'", 1),
         ("a: 1".encode("utf-16-le"), "without a byte-order mark", 1),
-        ("a: 1".encode("utf-16-be"), "without a byte-order mark", 1),
+        ("a: 1".encode("utf-32-be"), "without a byte-order mark", 1),
         (b"a: 1\nb: \xff", "save it as UTF-8", 2),
         ("a: .inf", "not a number that JSON supports", 1),
         ('{"a": 1e999}', "a number is too large", 1),
