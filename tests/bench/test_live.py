@@ -104,8 +104,8 @@ def test_pods_keep_off_the_nodes_of_a_cluster_in_use(plane):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("ending", [KeyboardInterrupt, BenchError])
-def test_objects_are_removed_after_an_interrupt_or_an_error(plane, monkeypatch, ending):
+@pytest.mark.parametrize(("ending", "status"), [(KeyboardInterrupt, 3), (BenchError, 1)])
+def test_objects_are_removed_after_an_interrupt_or_an_error(plane, monkeypatch, ending, status):
     kubeconfig, _ = plane
     before = contents(kubeconfig)
 
@@ -115,7 +115,7 @@ def test_objects_are_removed_after_an_interrupt_or_an_error(plane, monkeypatch, 
     monkeypatch.setattr(live_run._LiveRun, "_stop", end)
     result = run(*SMALL, f"--kubeconfig={kubeconfig}")
 
-    assert result.exit_code == 1
+    assert result.exit_code == status
     assert contents(kubeconfig) == before
 
 

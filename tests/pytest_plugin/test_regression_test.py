@@ -143,8 +143,11 @@ class TestIt:
     assert "size = 3" in test
     assert "def given(self)" in test
     assert "test_other" not in test
-    assert f"from {ORACLES[0].__module__} import {ORACLES[0].__name__}" in imports
-    assert "from kactors.scenario import At, Crash, NodePool, Topology" in imports
+    assert f"for oracle in ORACLES if oracle.name in ['{ORACLES[0].name}']" in test
+    assert imports.splitlines() == [
+        "import pytest",
+        "from kactors.scenario import At, Crash, Machine, NodePool, ORACLES, Topology",
+    ]
 
 
 def test_faults_are_injected_through_the_fixture_that_the_test_uses(pytester):

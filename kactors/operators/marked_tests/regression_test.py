@@ -183,13 +183,24 @@ def _marker(arguments: Mapping[str, Any], seed: int, imports: "_Imports") -> str
     texts = ["storm=None", f"seeds={[seed] if seed else 1}"]
     for name, value in arguments.items():
         if name == "oracles":
-            for oracle in value:
-                imports.add_from(oracle.__module__, oracle.__name__)
-            texts.append(f"oracles=[{', '.join(item.__name__ for item in value)}]")
+            texts.append(f"oracles={_oracles(value, imports)}")
         elif name not in ("storm", "seeds"):
             imports.add_names(repr(value))
             texts.append(f"{name}={value!r}")
     return ", ".join(texts)
+
+
+def _oracles(oracles: Sequence[Any], imports: "_Imports") -> str:
+    """Return the source of a list of oracles. Built-in ones are public only through `ORACLES`."""
+    items = []
+    if names := [oracle.name for oracle in oracles if oracle in scenario.ORACLES]:
+        imports.add_from("kactors.scenario", "ORACLES")
+        items.append(f"*(oracle for oracle in ORACLES if oracle.name in {names})")
+    for oracle in oracles:
+        if oracle not in scenario.ORACLES:
+            imports.add_from(oracle.__module__, oracle.__name__)
+            items.append(oracle.__name__)
+    return f"[{', '.join(items)}]"
 
 
 class _Imports:
