@@ -5,19 +5,24 @@ import json
 import os
 import re
 import stat
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
 from typing import IO, Any, BinaryIO, Final, NamedTuple, TextIO
 
+from kactors.console.git_ignore import ignore_file
 from kactors.console.terminal_text import printable, say
 from kactors.system import platforms
 
-#: The permissions of a file that only its owner may read.
+#: The permissions of a file that only its owner may read. Git is told to ignore such a file.
 PRIVATE: Final = 0o600
+#: The name that Python gives standard output.
+STDOUT_NAME: Final = "<stdout>"
 #: The names of open files. They may lead to a regular file, which its opener would lose sight of.
 _DESCRIPTOR: Final = re.compile(r"/dev/std(out|err)|/(dev|proc/[^/]+)/fd/\d+")
+#: The results that this process could not write, with the reasons.
+_unwritten: Final[dict[str, str]] = {}
 
 
 class NewFile(NamedTuple):
@@ -128,6 +133,8 @@ class StagedFile:
             may_overwrite: whether to write to the target itself if it cannot be renamed over,
                 which is neither atomic nor durable.
         """
+        if self._mode == PRIVATE:
+            ignore_file(self._target)
         try:
             self._path.replace(self._target)
         except OSError as problem:
@@ -149,6 +156,8 @@ def _overwrite(file: NewFile) -> None:
         with file.path.open("ab") as stream:
             file.write_to(stream)
         return
+    if file.mode == PRIVATE:
+        ignore_file(file.path)
     file.write_to(buffer := BytesIO())
     data = buffer.getvalue()
     descriptor = os.open(file.path, os.O_WRONLY | os.O_CREAT, file.mode or 0o666)
@@ -177,9 +186,11 @@ def append_line(path: Path, line: str, *, private: bool) -> None:
     """
     with path.open("a+b") as file:
         status = os.fstat(file.fileno())
-        if private and stat.S_ISREG(status.st_mode) and stat.S_IMODE(status.st_mode) != PRIVATE:
-            os.fchmod(file.fileno(), PRIVATE)
-            note_private(path)
+        if private and stat.S_ISREG(status.st_mode):
+            ignore_file(path)
+            if stat.S_IMODE(status.st_mode) != PRIVATE:
+                os.fchmod(file.fileno(), PRIVATE)
+                note_private(path)
         # A kill or a full disk may have cut off the last line.
         is_cut = status.st_size and os.pread(file.fileno(), 1, status.st_size - 1) != b"\n"
         file.write((f"\n{line}\n" if is_cut else f"{line}\n").encode())
@@ -187,7 +198,10 @@ def append_line(path: Path, line: str, *, private: bool) -> None:
 
 def note_private(files: object) -> None:
     """Tell the user why files were written with the permissions `PRIVATE`."""
-    say(f"Note: {files} may contain Secrets, and can be read only by you, the owner.")
+    say(
+        f"Note: {files} may contain Secrets, and can be read only by you, the owner. "
+        "Git adds such a file only with 'git add -f'."
+    )
 
 
 class OutputFile(StringIO):
@@ -205,7 +219,7 @@ class OutputFile(StringIO):
 
 
 class HeldOutput(StringIO):
-    """Keeps the latest result for a pipe, which cannot take an earlier one back."""
+    """Keeps the latest result for a pipe or a baseline, which cannot take an earlier one back."""
 
     is_written = False
 
@@ -227,19 +241,40 @@ class HeldOutput(StringIO):
             self._stream.flush()
 
 
-def warn_unwritten(path: Path | str, problem: OSError | str) -> None:
-    """Warn that a file could not be written, without ending the command."""
-    reason = problem if isinstance(problem, str) else problem.strerror or str(problem)
+def warn_unwritten(path: Path | str, reason: str) -> None:
+    """Warn that a file is not written, where that is no error: there may be nothing to write."""
     say(f"Warning: cannot write {str(path)!r}: {reason}")
 
 
+def report_unwritten(path: Path | str, problem: OSError | str) -> None:
+    """Report the error that a result was not written; the command goes on with its other results.
+
+    The frame of the command sets the exit status afterwards; see `unwritten_results`.
+    """
+    reason = problem if isinstance(problem, str) else problem.strerror or str(problem)
+    if _unwritten.get(str(path)) != reason:  # a long command tries it for every partial result
+        name = "to standard output" if path == STDOUT_NAME else repr(str(path))
+        say(f"Error: cannot write {name}: {reason}")
+    _unwritten[str(path)] = reason
+
+
 @contextmanager
-def warns_unwritten(path: Path | str) -> Iterator[None]:
-    """Convert errors while writing a file to warnings."""
+def reports_unwritten(path: Path | str) -> Iterator[None]:
+    """Pass an error while writing a result to `report_unwritten`, instead of raising it."""
     try:
         yield
     except OSError as problem:
-        warn_unwritten(path, problem)
+        report_unwritten(path, problem)
+
+
+@contextmanager
+def unwritten_results() -> Iterator[Mapping[str, str]]:
+    """Yield the results that could not be written within the block, with the reasons."""
+    _unwritten.clear()
+    try:
+        yield _unwritten
+    finally:
+        _unwritten.clear()
 
 
 def write_text(text: str, file: IO[str] | None) -> None:
@@ -249,8 +284,9 @@ def write_text(text: str, file: IO[str] | None) -> None:
     """
     if isinstance(file, OutputFile):
         file.is_written = True
-        with warns_unwritten(file.name):
+        with reports_unwritten(file.name):
             replace_file(Path(file.name), text)
+            _unwritten.pop(file.name, None)  # only a partial result was lost
     elif file is not None:
         file.write(printable(text) if is_stdout(file) else text)
 
@@ -260,28 +296,30 @@ def write_json(value: Any, file: IO[str] | None) -> None:
     write_text(json.dumps(value, indent=2) + "\n", file)
 
 
-def write_baseline(
-    value: Any, file: IO[str] | None, baseline: Path | None, *, lack: str, has_failed: bool = False
-) -> None:
+def write_baseline(value: Any, file: IO[str] | None, baseline: Path | None, *, lack: str) -> None:
     """Write a result as JSON. If it replaces its own baseline, it has to be complete.
+
+    It also has to be a pass, which the frame of the command ensures.
 
     Args:
         lack: why the result is incomplete; empty if it is not.
     """
-    renews = is_baseline(file, baseline)
-    if baseline and renews and lack:
+    if baseline and lack and is_baseline(file, baseline):
         warn_unwritten(baseline, f"{lack}, so the earlier result is kept")
-        return
-    write_json(value, file)
-    if renews and has_failed:
-        say(f"Note: this result has replaced {baseline}, so the next check will accept it.")
+    else:
+        write_json(value, file)
 
 
 def is_baseline(file: IO[str] | None, baseline: Path | None) -> bool:
     """Return whether an option's file is the baseline, which a result would renew."""
-    return bool(file and baseline and Path(file.name).exists() and baseline.samefile(file.name))
+    if file is None or baseline is None:
+        return False
+    try:
+        return baseline.samefile(file.name)
+    except OSError:  # one of them does not exist yet
+        return os.path.realpath(baseline) == os.path.realpath(file.name)
 
 
 def is_stdout(file: IO[str] | None) -> bool:
     """Return whether an option's file is standard output, which must contain nothing else."""
-    return file is not None and file.name == "<stdout>"
+    return file is not None and file.name == STDOUT_NAME

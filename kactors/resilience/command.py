@@ -18,8 +18,8 @@ from kactors.console.safe_output import (
     NewFile,
     note_private,
     replace_files,
+    reports_unwritten,
     warn_unwritten,
-    warns_unwritten,
     write_baseline,
     write_text,
 )
@@ -276,7 +276,6 @@ def write_files(result: Result, options: Mapping[str, Any]) -> None:
         options["json_file"],
         options["baseline"],
         lack=result.why_incomplete,
-        has_failed=result.judgement.verdict == "violated",
     )
     if (folder := options["patches"]) and not result.given:
         warn_unwritten(folder, "the chart does not install")
@@ -297,7 +296,7 @@ def _write_manifests(result: Result, option: Path, files: Mapping[Path, str]) ->
         warn_unwritten(option, f"{result.why_incomplete}, so the earlier result is kept")
         return
     folder = next(iter(files)).parent
-    with warns_unwritten(option):
+    with reports_unwritten(option):
         folder.mkdir(parents=True, exist_ok=True)
         replace_files(NewFile(path, text, PRIVATE) for path, text in files.items())
         note_private(f"the files in {folder}" if option == folder else listed(files))

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import attrs
 
-from kactors.console.safe_output import NewFile, replace_files, warns_unwritten
+from kactors.console.safe_output import NewFile, replace_files, reports_unwritten
 from kactors.console.terminal_text import shell_command
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
@@ -90,7 +90,7 @@ def junit_of(loaded: LoadedScenario, outcome: Outcome, saved: Path | None) -> st
 def write_trace(recorder: Recorder, path: Path) -> None:
     """Write the messages of a run: for Perfetto if the name ends in .json, else as JSON lines."""
     writer = write_chrome if path.suffix == ".json" else write_lines
-    with warns_unwritten(path):
+    with reports_unwritten(path):
         replace_files([NewFile(path, partial(writer, recorder.records))])
 
 

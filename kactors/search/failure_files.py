@@ -8,7 +8,8 @@ from typing import Final
 
 import attrs
 
-from kactors.console.safe_output import PRIVATE, note_private, replace_file, warn_unwritten
+from kactors.console.git_ignore import make_ignored_folder
+from kactors.console.safe_output import PRIVATE, note_private, replace_file, report_unwritten
 from kactors.evidence.notice import short_digest
 from kactors.interpreter import classes
 from kactors.search.job_files import suffix_for
@@ -36,7 +37,7 @@ def slug_of(text: str) -> str:
 class FailureFiles:
     """The directory for the files of failures.
 
-    If it cannot be written to, a warning says so once, and the search goes on without the files.
+    If it cannot be written to, an error says so once, and the search goes on without the files.
 
     Attributes:
         folder: the folder for the files, which is created if necessary.
@@ -48,7 +49,7 @@ class FailureFiles:
     found: dict[tuple[str, str], tuple[int, Path | None]] = attrs.field(factory=dict)
     #: The cause that has taken each name; a run may have several with one signature.
     _owners: dict[str, str] = attrs.field(factory=dict)
-    _warned: bool = False
+    _reported: bool = False
     _noted: bool = False
 
     def add(self, run: Run) -> bool:
@@ -114,12 +115,12 @@ class FailureFiles:
         """
         path = self.folder / name
         try:
-            self.folder.mkdir(parents=True, exist_ok=True)
+            make_ignored_folder(self.folder)
             replace_file(path, text, PRIVATE if private else None)
         except OSError as problem:
-            if not self._warned:
-                warn_unwritten(path, problem)
-            self._warned = True
+            if not self._reported:
+                report_unwritten(path, problem)
+            self._reported = True
             return None
         if private and not self._noted:
             note_private(f"the replay files in {self.folder}")

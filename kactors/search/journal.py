@@ -16,7 +16,7 @@ import cattrs
 from cattrs.errors import BaseValidationError
 
 from kactors.console.plain_text import listed
-from kactors.console.safe_output import append_line, warns_unwritten
+from kactors.console.safe_output import append_line, reports_unwritten
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.search.inputs import COMMAND, Digests
@@ -124,7 +124,7 @@ class Journal[T]:
             record["inputs"] = self._states[state] = digests
         if self._is_writable:
             self._is_writable = False
-            with warns_unwritten(self.path):
+            with reports_unwritten(self.path):
                 is_private = private or bool(values.get("source"))
                 append_line(self.path, json.dumps(record), private=is_private)
                 self._is_writable = True

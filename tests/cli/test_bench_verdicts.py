@@ -75,7 +75,7 @@ def test_a_signal_after_the_measurement_leaves_its_verdict(work, monkeypatch):
 
 
 @pytest.mark.reports("regression")
-def test_a_regression_that_renews_its_baseline_says_so():
+def test_a_regression_says_how_to_accept_it():
     common = (*TRACE, "--rounds=4", "--json=b.json")
     run(*common, "--policy=p=bin-packing")
 
@@ -84,7 +84,7 @@ def test_a_regression_that_renews_its_baseline_says_so():
     assert result.exit_code == 1
     assert "--accept regression:p:mean_waiting_s" in result.stderr
     assert result.stderr.count("write a new baseline with --json, or raise --tolerance") == 1
-    assert result.stderr.count("the next check will accept it") == 1
+    assert result.stderr.count("run the command once without --baseline") == 1
 
 
 @pytest.mark.parametrize("statement", ["1 // 0", "raise SystemExit(0)"])

@@ -200,7 +200,7 @@ def test_an_interrupted_check_keeps_the_files_that_later_commands_read(monkeypat
 
 @pytest.mark.slow
 @small_cluster()
-def test_a_baseline_is_renewed_only_by_a_check_that_ran_and_a_failure_says_so() -> None:
+def test_a_baseline_is_renewed_neither_by_an_untested_release_nor_by_a_failure() -> None:
     words = ["--event", "drain", "--no-fixes", "--json", "baseline.json"]
     Path("baseline.json").write_text(earlier := '{"findings": [], "workloads": []}')
     variable = "{name: A, valueFrom: {configMapKeyRef: {name: kube-root-ca.crt, key: missing}}}"
@@ -210,8 +210,7 @@ def test_a_baseline_is_renewed_only_by_a_check_that_ran_and_a_failure_says_so() 
     assert (untested.exit_code, Path("baseline.json").read_text()) == (3, earlier)
 
     failed = CliRunner().invoke(main, ["run", "web.yaml", *words, "--baseline=baseline.json"])
-    assert failed.exit_code == 1
-    assert "so the next check will accept it" in failed.stderr
+    assert (failed.exit_code, Path("baseline.json").read_text()) == (1, earlier)
 
 
 def test_a_saved_failure_stays_until_its_successor_is_written(monkeypatch) -> None:
@@ -220,7 +219,7 @@ def test_a_saved_failure_stays_until_its_successor_is_written(monkeypatch) -> No
     monkeypatch.setattr("kactors.search.failure_files.replace_file", lambda *_: Path().read_text())
 
     assert files.keep(Run(scenario="shop", seed=3, signature="goal", source="SEED = 3")) == first
-    assert list(contents()) == [first]
+    assert list(contents()) == [Path("out/.gitignore"), first]
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root may give a file away")

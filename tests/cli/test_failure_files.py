@@ -23,7 +23,7 @@ def test_the_first_run_of_a_kind_is_written_at_once(tmp_path: Path) -> None:
     assert path.with_suffix(".html").read_text() == "<p>"
     assert not files.add(failure(8))  # type: ignore[arg-type]
     assert not files.add(run("a-b", 9))
-    assert len(list(path.parent.iterdir())) == 2
+    assert len(list(path.parent.glob("[!.]*"))) == 2
 
 
 def test_the_first_seed_takes_the_place_of_one_that_was_done_sooner(tmp_path: Path) -> None:
@@ -56,4 +56,4 @@ def test_a_folder_that_cannot_be_written_costs_one_warning(
     assert files.add(failure(1))  # type: ignore[arg-type]
     assert files.keep(failure(0)) is None  # type: ignore[arg-type]
     assert files.add(failure(1, "goal: y"))  # type: ignore[arg-type]
-    assert capsys.readouterr().err.count("Warning: cannot write") == 1
+    assert capsys.readouterr().err.count("Error: cannot write") == 1

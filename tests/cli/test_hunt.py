@@ -69,7 +69,7 @@ def test_a_hunt_finds_failures_once_each(tmp_path: Path) -> None:
     assert f"probes never hit: {len(missed)}\n  {missed[0]}\n" in done.output
     assert found["complete"]
     file = Path(failure["file"])
-    assert sorted(file.parent.iterdir()) == [file.with_suffix(".html"), file]
+    assert sorted(file.parent.glob("[!.]*")) == [file.with_suffix(".html"), file]
     assert "all run: 0 of 2" in file.with_suffix(".html").read_text(encoding="utf-8")
     assert call("replay", file).exit_code == 1
 
@@ -191,7 +191,7 @@ def test_a_directory_that_cannot_be_written_costs_the_files_alone(
     token = re.search(r"kactors replay (kactors-1:\S+)", done.stdout)
     assert token is not None
     assert token[1] in done.stderr  # that of the run which was found, and not of the smaller one
-    assert f"Warning: cannot write '{nowhere}': " in done.stderr
+    assert f"Error: cannot write '{nowhere}': " in done.stderr
 
 
 @pytest.mark.slow

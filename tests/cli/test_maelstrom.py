@@ -72,14 +72,14 @@ def test_a_mistake_is_a_usage_error(arguments: list[str], problem: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.skipif(bool(why_no_tracer()), reason="needs Linux and a C compiler")
-def test_a_store_that_cannot_be_written_to_costs_the_files_alone(tmp_path: Path) -> None:
-    """The result is on the terminal, with its own exit status."""
+def test_a_store_that_cannot_be_written_to_is_an_error(tmp_path: Path) -> None:
+    """The result is still on the terminal."""
     (tmp_path / "file").write_text("")
     program = ["-w", "unique-ids", "--bin", str(EXAMPLES / "ids.py"), "--time-limit", "2"]
     status, output = run(*program, "--store", str(tmp_path / "file" / "store"))
 
-    assert status == 0
-    assert "Warning: cannot write" in output
+    assert status == 2
+    assert "Error: cannot write" in output
     assert "unique-ids: the test has passed" in output
     assert "logs:" not in output
 

@@ -15,6 +15,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import kactors
+from kactors.cli.common.frame import framed
 from kactors.cli.common.options import DURATION, json_option
 from kactors.cli.common.output import echo
 from kactors.cli.common.shared_options import report_option
@@ -33,6 +34,7 @@ from kactors.console.terminal_text import shell_command
 from kactors.forks.forked_process import Death, in_copy
 
 
+@framed
 @click.command()
 @click.argument("end")
 @json_option
@@ -88,17 +90,18 @@ def test_standard_output_is_for_the_result_alone(tmp_path: Path) -> None:
     assert done.stdout == '{\n  "end": "well"\n}\n'
 
 
-def test_a_file_that_cannot_be_written_costs_a_warning_and_not_the_result(tmp_path: Path) -> None:
-    """The warning names the file and the reason, first before the work; the status is the same."""
+def test_a_file_that_cannot_be_written_is_an_error_beside_the_result(tmp_path: Path) -> None:
+    """A warning names the file and the reason before the work. A violation keeps its status."""
     for path, why in (
         (tmp_path, "it is a directory"),
         (tmp_path / "none" / "report.html", f"there is no directory '{tmp_path / 'none'}'"),
     ):
-        for end, status in (("well", 0), ("violated", 1)):
+        for end, status in (("well", 2), ("violated", 1)):
             done = CliRunner().invoke(work, [end, "--report", str(path)])
             assert done.exit_code == status
             assert done.stdout == "text\n"
             assert done.stderr.startswith(f"Warning: cannot write '{path}': {why}\n")
+            assert done.stderr.count(f"Error: cannot write '{path}': ") == 1
 
 
 def test_links_and_permissions_survive(tmp_path: Path) -> None:

@@ -66,7 +66,7 @@ def test_a_scenario_that_does_not_ends_with_1(folder: Path) -> None:
     assert f"--scenarios={folder / 'failing.py'}" in text
     found = json.loads(done.stdout)
     assert found["violations"][0]["signature"] == "goal: all run"
-    names = sorted(path.name for path in Path("replays").iterdir())
+    names = sorted(path.name for path in Path("replays").glob("[!.]*"))
     assert names == ["failing_1_goal_all_run.html", "failing_1_goal_all_run.py"]
 
 

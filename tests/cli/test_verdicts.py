@@ -220,7 +220,7 @@ def test_the_last_words_of_a_container_are_in_every_format_without_control_chara
     done = call("run", file(CONTAINERS.format(fields)), *formats)
 
     assert "\x1b" not in done.output
-    (log,), (replay,) = Path("logs").iterdir(), Path("replays").glob("*.py")
+    (log,), (replay,) = Path("logs").glob("*.log"), Path("replays").glob("*.py")
     for text in (done.stdout, Path("r.html").read_text(), log.read_text(), replay.read_text()):
         assert r"FATAL: 42\x1b]0;title\x07" in text
     (tail,) = json.loads(Path("r.json").read_text())["violations"][0]["logs"]

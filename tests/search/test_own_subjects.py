@@ -53,7 +53,7 @@ def test_a_replay_takes_another_file_without_the_name_of_the_subject(file):
     CliRunner().invoke(main, ["hunt", f"{file}:Bare", "--runs=1"], catch_exceptions=False)
     Path("odd_fixed.py").write_text(SUBJECTS.replace("AssertionError()", "None"))
 
-    (replay,) = Path("replays").iterdir()
+    (replay,) = Path("replays").glob("[!.]*")
     assert (
         CliRunner().invoke(main, ["replay", str(replay), "--subject=odd_fixed.py"]).exit_code == 0
     )

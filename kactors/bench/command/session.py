@@ -88,7 +88,7 @@ class Session:
         if is_final or not is_baseline(file, baseline):
             lack = judgement.reason if self.complete else "the measurement is incomplete"
             document = body | judgement.as_json()
-            write_baseline(document, file, baseline, lack=lack, has_failed=bool(judgement.findings))
+            write_baseline(document, file, baseline, lack=lack)
 
     def conclude(self) -> Judgement:
         """Print the findings, and why the result is inconclusive if it is; return the verdict."""

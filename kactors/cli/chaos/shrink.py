@@ -40,7 +40,7 @@ from kactors.console.safe_output import (
     PRIVATE,
     note_private,
     replace_file,
-    warn_unwritten,
+    report_unwritten,
     write_json,
 )
 from kactors.console.search_options import RUNS
@@ -221,12 +221,11 @@ def _shrink_saved(
 
 
 def _write(path: Path, source: str, *, first: bool = False) -> bool:
-    """Write the replay file; return whether that succeeded, and warn of the first failure."""
+    """Write the replay file; return whether that succeeded."""
     try:
         replace_file(path, source, PRIVATE)
     except OSError as problem:
-        if first:
-            warn_unwritten(path, problem)
+        report_unwritten(path, problem)
         return False
     if first:
         note_private(path)

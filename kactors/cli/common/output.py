@@ -14,7 +14,8 @@ import click
 lazy from rich.console import Console
 lazy from rich.text import Text
 
-from kactors.console.safe_output import OutputFile, is_stdout, warn_unwritten
+from kactors.console.git_ignore import make_ignored_folder
+from kactors.console.safe_output import OutputFile, is_stdout, report_unwritten, warn_unwritten
 from kactors.console.terminal_text import printable
 lazy from kactors.evidence.verdict import Judgement
 
@@ -23,8 +24,8 @@ class OutputPath(click.ParamType[IO[str]]):
     """A file to write, or '-' for standard output; the command receives it as a text file.
 
     The file is replaced as a whole, by each `safe_output.write_text`. If the command fails
-    or is interrupted before, the file keeps its earlier content. One that cannot be written costs
-    a warning, before the work and after it: the result is on the terminal.
+    or is interrupted before, the file keeps its earlier content. One that cannot be written gets
+    a warning before the work, and is an error after it: the result is still on the terminal.
     """
 
     name = "file"
@@ -112,11 +113,11 @@ def error_text(problem: Exception) -> str:
 def writable_directory(path: Path) -> Iterator[Path]:
     """Yield a directory, created if necessary; if it is not writable, a temporary one."""
     try:
-        path.mkdir(parents=True, exist_ok=True)
+        make_ignored_folder(path)
         with TemporaryFile(dir=path):
             pass
     except OSError as problem:
-        warn_unwritten(path, problem)
+        report_unwritten(path, problem)
     else:
         yield path
         return

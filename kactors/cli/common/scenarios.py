@@ -13,7 +13,8 @@ import click
 
 from kactors.cli.common.output import echo
 from kactors.cli.common.progress import StatusLine
-from kactors.console.safe_output import replace_file, warns_unwritten, write_text
+from kactors.console.git_ignore import make_ignored_folder
+from kactors.console.safe_output import replace_file, reports_unwritten, write_text
 from kactors.console.terminal_text import printable
 from kactors.evidence.verdict import EXIT_STATUS
 from kactors.system.signals import interrupts
@@ -168,8 +169,8 @@ def write_logs(outcome: Outcome, folder: Path | None) -> None:
 
 def write_log_files(folder: Path, texts: Mapping[str, str], why_none: str) -> None:
     """Write logs by their names to a directory; warn if there are none."""
-    with warns_unwritten(folder):
-        folder.mkdir(parents=True, exist_ok=True)
+    with reports_unwritten(folder):
+        make_ignored_folder(folder)
         for name, text in texts.items():
             replace_file(folder / f"{name.replace('/', '_')}.log", printable(text))
     if not texts:

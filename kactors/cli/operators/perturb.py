@@ -152,7 +152,6 @@ def perturb(
         search.json_file,
         baseline,
         lack=result.why_incomplete,
-        has_failed=judgement.verdict == "violated",
     )
     if search.report is not None:
         write_text(as_html(result, saved.files, judgement), search.report)

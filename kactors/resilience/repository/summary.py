@@ -142,5 +142,4 @@ def write_files(outcome: Outcome, options: Mapping[str, Any]) -> None:
         options["json_file"],
         options["baseline"],
         lack="" if is_whole else "not all applications were checked",
-        has_failed=outcome.judgement.verdict == "violated",
     )

@@ -14,7 +14,7 @@ import attrs
 import orjson
 
 from kactors.checking.events import Event, event_as_json
-from kactors.console.safe_output import NewFile, replace_files, warns_unwritten
+from kactors.console.safe_output import NewFile, replace_files, reports_unwritten
 from kactors.evidence.notice import Notice, without_details
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults import FaultPlan, to_yaml
@@ -223,7 +223,7 @@ class ProgramSubject(Subject["Settings", MaelstromOutcome]):
             outcome = run_test(attrs.evolve(schedule, folder=new))
             signature = self.signature(outcome)
             if self._being_shrunk.get(folder, signature) == signature:
-                with warns_unwritten(folder):
+                with reports_unwritten(folder):
                     _write_results(outcome)
                     _replace_folder(folder, new)
         finally:
@@ -331,7 +331,7 @@ def run_test(settings: Settings) -> MaelstromOutcome:
 
 def save(outcome: MaelstromOutcome) -> None:
     """Write ``history.jsonl``, ``results.json`` and, if there were faults, ``faults.yaml``."""
-    with warns_unwritten(outcome.settings.folder):
+    with reports_unwritten(outcome.settings.folder):
         _write_results(outcome)
 
 

@@ -123,15 +123,13 @@ def test_commands_with_a_verdict_have_the_shared_options(option, exceptions):
 @pytest.mark.slow
 @columns("passes")
 def test_a_pass_is_one_document_whatever_the_code_prints(tmp_path, column):
-    """A report that cannot be written costs only a warning."""
-    options = offered(column, "--json -", "--junit junit.xml", "--report nowhere/report.html")
+    options = offered(column, "--json -", "--junit junit.xml")
     talk = TALKS if "loads" in column.traits else ""
 
     ended = run_in(tmp_path, column, options, spelling="sub/mine.py", on_import=talk)
 
     ended.expect(0)
     expect_results(column, ended, ended.out, "held")
-    assert ("nowhere" in ended.err) == has_option(column, "--report")
     assert not talk or all(word in ended.err for word in ("one", "two", "three", "four"))
 
 
