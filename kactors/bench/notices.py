@@ -22,7 +22,7 @@ _REMEDIES: Final = {
     ),
     "regression": (
         "Look for the change since the baseline that has caused the regression. If it is intended, "
-        "write a new baseline with --json, or raise --tolerance."
+        "write a new baseline with --json and without --baseline, or raise --tolerance."
     ),
 }
 

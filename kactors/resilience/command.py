@@ -12,6 +12,7 @@ from typing import IO, Any, Final, NamedTuple
 
 import attrs
 
+from kactors.console.git_ignore import make_ignored_folder
 from kactors.console.plain_text import listed
 from kactors.console.safe_output import (
     PRIVATE,
@@ -297,6 +298,6 @@ def _write_manifests(result: Result, option: Path, files: Mapping[Path, str]) ->
         return
     folder = next(iter(files)).parent
     with reports_unwritten(option):
-        folder.mkdir(parents=True, exist_ok=True)
+        make_ignored_folder(folder)
         replace_files(NewFile(path, text, PRIVATE) for path, text in files.items())
         note_private(f"the files in {folder}" if option == folder else listed(files))

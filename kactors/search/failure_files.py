@@ -8,7 +8,7 @@ from typing import Final
 
 import attrs
 
-from kactors.console.git_ignore import make_ignored_folder
+from kactors.console.git_ignore import ignore_folder, make_ignored_folder
 from kactors.console.safe_output import PRIVATE, note_private, replace_file, report_unwritten
 from kactors.evidence.notice import short_digest
 from kactors.interpreter import classes
@@ -16,6 +16,13 @@ from kactors.search.job_files import suffix_for
 lazy from kactors.search.run_summary import Run
 
 _LONGEST: Final = 60
+#: The folder for the files of failures, unless ``--replays`` names another.
+DEFAULT_FOLDER: Final = Path("replays")
+#: The entries that searches leave there; see `file_name`.
+_OWN_ENTRY: Final = re.compile(
+    r"\w+_\d+_\w+\.(yaml|py|html)|\w+_\d+(_\w+)?\.json|raft-failure-\w+\.(html|txt)"
+    r"|runs|__pycache__"
+)
 
 
 def file_name(scenario: str, seed: int | str, signature: str) -> str:
@@ -51,6 +58,11 @@ class FailureFiles:
     _owners: dict[str, str] = attrs.field(factory=dict)
     _reported: bool = False
     _noted: bool = False
+    _parent: FailureFiles | None = None
+
+    def subfolder(self, name: str) -> FailureFiles:
+        """Return the files of a folder within this one."""
+        return FailureFiles(self.folder / name, parent=self)
 
     def add(self, run: Run) -> bool:
         """Write the files of a new kind of failure; return False if it is known."""
@@ -115,7 +127,7 @@ class FailureFiles:
         """
         path = self.folder / name
         try:
-            make_ignored_folder(self.folder)
+            self._make_folder()
             replace_file(path, text, PRIVATE if private else None)
         except OSError as problem:
             if not self._reported:
@@ -126,3 +138,13 @@ class FailureFiles:
             note_private(f"the replay files in {self.folder}")
             self._noted = True
         return path
+
+    def _make_folder(self) -> None:
+        if self._parent is not None:
+            self._parent._make_folder()
+        make_ignored_folder(self.folder)
+        if self.folder == DEFAULT_FOLDER:
+            # If it has only the files of earlier searches, it is ours, and they have Secrets, too.
+            names = [entry.name for entry in self.folder.iterdir()]
+            if names and all(map(_OWN_ENTRY.fullmatch, names)):
+                ignore_folder(self.folder)

@@ -102,7 +102,7 @@ class SubjectHunt:
         campaign = runner.campaign = Campaign(unit="schedule", acceptance=acceptance)
         runner.wanted, total = runs, runs or UNLIMITED
 
-        all_runs = FailureFiles(self.files.folder / "runs")
+        all_runs = self.files.subfolder("runs")
 
         def add_run(run: Run) -> bool:
             is_shown = subject.returns_outcomes and run.seed == total - 1

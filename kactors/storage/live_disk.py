@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, Self
 
+from kactors.console.git_ignore import IGNORE_FILE, ignore_file, make_ignored_folder
 from kactors.interpreter import classes
 from kactors.runtime.errors import ClosedResourceError
 from kactors.runtime.functions import uninterruptible
@@ -18,6 +19,7 @@ from kactors.storage.errors import DiskInUseError, DiskPathError, check_director
 from kactors.system import platforms
 
 LOCK_NAME: Final = ".kactors-lock"
+_OWN_NAMES: Final = (LOCK_NAME, IGNORE_FILE)
 
 
 INLINE_BYTES: Final = 256 * 1024
@@ -37,7 +39,7 @@ class LiveDisk:
     waits until they have ended.
 
     Args:
-        root: the root directory, which is created if necessary.
+        root: the root directory, which is created if necessary, and then ignores itself in Git.
         inline_sync: whether syncs of little data run on the event loop itself, which saves
             two changes of thread but blocks all other tasks meanwhile. By default that
             depends on the latest sync times of the disk.
@@ -49,11 +51,14 @@ class LiveDisk:
 
     def __init__(self, root: str | os.PathLike[str], *, inline_sync: bool | None = None) -> None:
         missing = [path for path in (Path(root), *Path(root).parents) if not path.exists()]
-        Path(root).mkdir(parents=True, exist_ok=True)
+        make_ignored_folder(Path(root))
         for path in missing:
             sync_directory(path.parent)
         self._root = Path(root).resolve(strict=True)
         self._lock = _lock(self._root)
+        #: The entries of the root that Git has been told to ignore.
+        self._ignored: set[str] = set()
+        self._ignore(LOCK_NAME)
         seconds = LOOP_SECONDS if inline_sync is None else math.inf if inline_sync else 0.0
         self._sync_place = SyncExecutor(seconds)
         self._open: dict[LiveFile, None] = {}
@@ -83,6 +88,7 @@ class LiveDisk:
         flags = os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW
         if create:
             flags |= os.O_CREAT | os.O_EXCL
+        self._ignore(name)
         descriptor = await _in_thread(lambda: os.open(path, flags, 0o600))
         file = LiveFile(self, name, descriptor)
         self._open[file] = None
@@ -92,7 +98,7 @@ class LiveDisk:
         """Return the names in a directory, sorted."""
         path = self._path(check_directory(directory))
         names = await _in_thread(lambda: [entry.name for entry in path.iterdir()])
-        return tuple(sorted(name for name in names if directory or name != LOCK_NAME))
+        return tuple(sorted(name for name in names if directory or name not in _OWN_NAMES))
 
     async def exists(self, name: str) -> bool:
         """Return whether a file or directory has this name."""
@@ -107,6 +113,7 @@ class LiveDisk:
     async def rename(self, old: str, new: str) -> None:
         """Rename the file ``old`` to ``new`` atomically, replacing an existing file."""
         source, target = self._path(check_path(old)), self._path(check_path(new))
+        self._ignore(new)
 
         def rename() -> None:
             if source.is_dir():
@@ -125,17 +132,24 @@ class LiveDisk:
         path = self._path(check_directory(name))
         await _in_thread(lambda: sync_directory(path))
 
+    def _ignore(self, name: str) -> None:
+        """Keep a file out of Git even if the root is the user's, and does not ignore itself."""
+        entry = name.partition("/")[0]
+        if entry not in self._ignored:
+            self._ignored.add(entry)
+            ignore_file(self._root / entry)
+
     def _path(self, name: str) -> Path:
         """Return the real path of ``name``, unless symbolic links lead out of the root.
 
         Raises:
-            DiskPathError: the path leads out of the directory, or is the lock file.
+            DiskPathError: the path leads out of the directory, or is one of the disk's own files.
             ClosedResourceError: the disk was closed.
         """
         if self._lock < 0:
             raise ClosedResourceError(f"the disk at {str(self._root)!r} was closed here")
         path = self._root / name
-        if name == LOCK_NAME:
+        if name in _OWN_NAMES:
             raise DiskPathError(f"{name!r} is the disk's own: choose another name")
         if name and not path.parent.resolve().is_relative_to(self._root):
             raise DiskPathError(f"{name!r} leads out of {str(self._root)!r} by a symbolic link")

@@ -83,7 +83,7 @@ def test_a_regression_says_how_to_accept_it():
 
     assert result.exit_code == 1
     assert "--accept regression:p:mean_waiting_s" in result.stderr
-    assert result.stderr.count("write a new baseline with --json, or raise --tolerance") == 1
+    assert result.stderr.count("with --json and without --baseline, or raise --tolerance") == 1
     assert result.stderr.count("run the command once without --baseline") == 1
 
 

@@ -35,9 +35,9 @@ def test_a_planted_bug_is_found_shrunk_and_replayed(
     assert bug["signature"].startswith(bug["breaks"])
     assert (bug["faults"], bug["shrunk_faults"]) == (2, 1)
     assert (bug["replayed"], bug["holds_without"]) == (3, True)
-    assert [bug["source"]] == [file.read_text() for file in kept.iterdir()]
+    assert [bug["source"]] == [file.read_text() for file in kept.glob("*.py")]
     assert done.stdout.rstrip().endswith("1 of 1 bugs caught")
-    (file,) = kept.iterdir()
+    (file,) = kept.glob("*.py")
     assert f"kactors replay {file}" in done.stdout
     for command in ("replay", "run"):
         assert CliRunner().invoke(main, [command, str(file)]).exit_code == 1

@@ -85,6 +85,8 @@ ARGUMENTS = [
 ]
 #: They simulate a cluster, only to write the same kinds of files as ``run`` and ``hunt``.
 LIKE_OTHERS = {"compare", "corpus", "perturb", "replay", "verify", "why"}
+#: The words of the command lines that end with a violation, whose status stays 1.
+VIOLATED = {"fails.yaml", "history.edn", "--event", "certs"}
 
 
 @pytest.fixture(autouse=True)
@@ -155,11 +157,14 @@ def assert_that_a_full_disk_is_reported(words: list[str]) -> None:
             if path.is_relative_to(folder) and not path.exists():
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(path))
 
-    def invoke() -> str:
+    def invoke() -> tuple[int, str]:
         sys.addaudithook(create_nothing)
-        return CliRunner().invoke(main, words, catch_exceptions=False).stderr
+        done = CliRunner().invoke(main, words, catch_exceptions=False)
+        return done.exit_code, done.stderr
 
-    assert "No space left on device" in in_copy(invoke)
+    status, errors = in_copy(invoke)
+    assert "No space left on device" in errors
+    assert status == (1 if VIOLATED & {*words} else 2), errors
     assert contents() == before
 
 

@@ -16,7 +16,14 @@ from kactors.cli.common.options import json_option
 from kactors.cli.common.output import echo
 from kactors.cli.common.scenarios import ScenarioFile, broken_files_end
 from kactors.cli.common.shared_options import warn_given
-from kactors.console.safe_output import NewFile, is_stdout, replace_files, write_json, write_text
+from kactors.console.safe_output import (
+    NewFile,
+    is_stdout,
+    replace_files,
+    report_unwritten,
+    write_json,
+    write_text,
+)
 from kactors.console.terminal_text import shell_command
 lazy from kactors.faults import FAULTS
 lazy from kactors.faults.names import MEANINGS
@@ -176,7 +183,8 @@ def _copy_to_working_directory(file: Path) -> None:
         sources = (outage, file) if needs_outage else (file,)
         replace_files(NewFile(Path(source.name), source.read_bytes()) for source in sources)
     except OSError as problem:
-        raise click.ClickException(f"cannot write {target}: {problem.strerror}") from problem
+        report_unwritten(target, problem)
+        return
     echo(f"{target}: run it with `{shell_command('kactors', 'run', target)}`")
 
 

@@ -10,7 +10,7 @@ import click
 
 from kactors.cli.common.options import DURATION, data_option, namespace_option
 from kactors.cli.common.output import echo
-from kactors.console.safe_output import PRIVATE, note_private, replace_file
+from kactors.console.safe_output import PRIVATE, note_private, replace_file, report_unwritten
 from kactors.console.terminal_text import shell_command
 from kactors.play.status_text import change_line, clock_of, incident_lines, line_of, speed_of
 lazy from kactors.cluster.live.data_directory import DataDirectory
@@ -201,7 +201,8 @@ def save(file: Path, data: Path) -> None:
     try:
         replace_file(file, text, PRIVATE)
     except OSError as problem:
-        raise click.ClickException(f"cannot write {file}: {problem.strerror}") from problem
+        report_unwritten(file, problem)
+        return
     note_private(file)
     echo(f"saved; run it with: {shell_command('kactors', 'run', file)}")
 

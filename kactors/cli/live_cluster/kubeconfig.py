@@ -7,7 +7,7 @@ import click
 
 from kactors.cli.common.options import data_option
 from kactors.cli.common.output import error_text
-from kactors.console.safe_output import PRIVATE, replace_file
+from kactors.console.safe_output import PRIVATE, replace_file, reports_unwritten
 from kactors.errors import KactorsError
 lazy from kactors.apiserver.authentication.user import AUTHENTICATED, User
 lazy from kactors.cluster.live.data_directory import DataDirectory
@@ -45,9 +45,10 @@ def kubeconfig(
         text = DataDirectory(data).kubeconfig_for(
             User(user, (*groups, AUTHENTICATED)), namespace=namespace
         )
-        if output is None:
-            sys.stdout.write(text)
-        else:
-            replace_file(output, text, PRIVATE)
     except (KactorsError, OSError) as problem:
         raise click.ClickException(error_text(problem)) from problem
+    if output is None:
+        sys.stdout.write(text)
+    else:
+        with reports_unwritten(output):
+            replace_file(output, text, PRIVATE)

@@ -13,6 +13,7 @@ from kactors.cli.common.output import writable_directory
 from kactors.cli.common.searching import Search, all_failures_option, search_options, shrink_option
 from kactors.cli.common.shared_options import is_given, warn_given
 from kactors.console.plain_text import counted
+from kactors.console.safe_output import report_unwritten
 from kactors.evidence.notice import Notice
 lazy from kactors.errors import KactorsError
 lazy from kactors.faults import FaultPlan
@@ -268,6 +269,8 @@ def maelstrom(
 
     def keep_latest(run: Run) -> None:
         outcomes[:] = [run.outcome] if run.outcome else outcomes
+        if run.outcome and run.outcome.unwritten:
+            report_unwritten(run.outcome.settings.folder, run.outcome.unwritten)
 
     try:
         campaign, failed = SubjectHunt(

@@ -151,7 +151,7 @@ class Survey:
             for name in sorted(self._baselines.keys() - {one.name for one in every}):
                 text = (
                     f"{name} of the baseline is no longer deployed, or has another name; if that "
-                    "is intended, write the baseline again with --json"
+                    "is intended, write the baseline again with --json and without --baseline"
                 )
                 self._warnings.append(Notice("application-removed", text, application=name))
 

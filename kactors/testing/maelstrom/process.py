@@ -13,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
+from kactors.console.safe_output import reports_unwritten
 from kactors.programs.native.compiler import NativeUnavailable
 from kactors.programs.native.container import ContainerOptions, ContainerProcess
 from kactors.programs.native.disk import HostFolder
@@ -112,7 +113,8 @@ class NodeProcess(ABC):
     def _take_output(self, data: bytes, is_error: bool) -> None:
         self._count_output(len(data), 0 if is_error else data.count(b"\n"))
         if is_error:
-            self._log_file.write(data)
+            with reports_unwritten(self.log):  # a full disk is not the node's failure
+                self._log_file.write(data)
             return
         self._partial_line += data
         if b"\n" in data:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+from contextlib import suppress
 from functools import reduce
 from typing import Any, Final
 lazy from collections.abc import Callable, Mapping, Sequence
@@ -14,6 +15,7 @@ import attrs
 import orjson
 
 from kactors.checking.events import Event, event_as_json
+from kactors.console.git_ignore import make_ignored_folder
 from kactors.console.safe_output import NewFile, replace_files, reports_unwritten
 from kactors.evidence.notice import Notice, without_details
 from kactors.evidence.verdict import Coverage, Evidence
@@ -75,6 +77,7 @@ class MaelstromOutcome(AcceptingOutcome):
         limits: the limits of the simulation and of the checker that the test has met.
         signatures, undecided: as in `Finding`.
         is_complete: whether the run has reached its end, so that its history was checked.
+        unwritten: why its files could not be written; empty if they were.
     """
 
     settings: Settings
@@ -89,6 +92,7 @@ class MaelstromOutcome(AcceptingOutcome):
     signatures: dict[str, str] = attrs.field(factory=dict)
     undecided: int = 0
     is_complete: bool = True
+    unwritten: str = ""
 
     @property
     def findings(self) -> list[Notice]:
@@ -219,13 +223,17 @@ class ProgramSubject(Subject["Settings", MaelstromOutcome]):
         folder = schedule.folder
         new = folder.with_name(f".{folder.name}.new")
         shutil.rmtree(new, ignore_errors=True)  # left by a process that was killed
+        with suppress(OSError):  # the start of the first node reports it
+            make_ignored_folder(new)
         try:
             outcome = run_test(attrs.evolve(schedule, folder=new))
             signature = self.signature(outcome)
             if self._being_shrunk.get(folder, signature) == signature:
-                with reports_unwritten(folder):
+                try:
                     _write_results(outcome)
                     _replace_folder(folder, new)
+                except OSError as problem:  # in a worker, which cannot set the exit status
+                    outcome = attrs.evolve(outcome, unwritten=problem.strerror or str(problem))
         finally:
             shutil.rmtree(new, ignore_errors=True)
         return attrs.evolve(outcome, settings=schedule)
@@ -337,7 +345,7 @@ def save(outcome: MaelstromOutcome) -> None:
 
 def _write_results(outcome: MaelstromOutcome) -> None:
     folder = outcome.settings.folder
-    folder.mkdir(parents=True, exist_ok=True)  # another machine may have run it
+    make_ignored_folder(folder)  # another machine may have run it
     lines = [json_text(event_as_json(event)).encode() for event in outcome.events]
     body = {
         "valid": not outcome.problems,

@@ -10,6 +10,7 @@ from pathlib import Path
 import attrs
 
 from kactors.checking.raft_violations import Violation
+from kactors.console.git_ignore import make_ignored_folder
 from kactors.console.safe_output import replace_file
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
@@ -155,7 +156,7 @@ def explain(
         details=[cause, *details, *limits] if cause else [*details, *limits],
     )
     try:
-        page.parent.mkdir(parents=True, exist_ok=True)
+        make_ignored_folder(page.parent)
         replace_file(page, drawing)
         drawn = f"The whole run is drawn in {page}"
     except OSError as problem:

@@ -152,7 +152,7 @@ def test_a_file_that_has_grown_makes_room(tmp_path: Path) -> None:
         writer.close()
     assert path.stat().st_mode & 0o777 == 0o600
     files = [tmp_path / "audit" / name for name in ("log.2", "log.1", "log")]
-    assert sorted(path.parent.iterdir()) == sorted(files)
+    assert sorted(path.parent.glob("log*")) == sorted(files)
     kept = [int(line) for file in files for line in file.read_text().splitlines()]
     assert kept == list(range(30, 60))
 

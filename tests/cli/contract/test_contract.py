@@ -5,8 +5,12 @@ Real processes are expensive, so a row checks all that one call of a command can
 
 import json
 import re
+import shlex
 import signal
+import subprocess
+import sys
 from collections.abc import Iterator
+from pathlib import Path
 
 import click
 import pytest
@@ -20,7 +24,14 @@ from tests.cli.contract.columns import (
     WITHOUT_TIME_LIMIT,
     Column,
 )
-from tests.cli.contract.project import PYTEST_OPTIONS, Ended, execute, refused_in, run_in
+from tests.cli.contract.project import (
+    PYTEST_OPTIONS,
+    Ended,
+    execute,
+    refused_in,
+    run_in,
+    write_project,
+)
 from tests.cli.contract.users_code import DATA
 
 #: It prints in Python, to the descriptor, in a subprocess, and when Python exits.
@@ -52,8 +63,15 @@ def offered(column: Column, *options: str) -> str:
     return " ".join(option for option in options if has_option(column, option.split()[0]))
 
 
-def columns(trait="", but=()):
-    chosen = [column for column in COLUMNS if trait in column.traits and column.name not in but]
+def columns(trait="", but=(), usually=()):
+    """Parametrize a test with columns; the default run has only those of ``usually``, if given."""
+    chosen = [
+        pytest.param(
+            column, marks=pytest.mark.nightly if usually and column.name not in usually else ()
+        )
+        for column in COLUMNS
+        if trait in column.traits and column.name not in but
+    ]
     return pytest.mark.parametrize("column", chosen, ids=lambda column: column.name)
 
 
@@ -134,18 +152,63 @@ def test_a_pass_is_one_document_whatever_the_code_prints(tmp_path, column):
 
 
 @pytest.mark.slow
+# A test that passes under pytest has no files of kactors. In the default run, a full disk tries the
+# other commands, too, in `test_earlier_files`.
+@columns("passes", but=["pytest"], usually=["run", "subject", "check", "trace", "whatif"])
+def test_a_result_that_cannot_be_written_is_an_error(tmp_path, column):
+    """The other results are still written."""
+    options = offered(column, "--json nowhere/r.json", "--junit junit.xml")
+
+    ended = run_in(tmp_path, column, options)
+
+    ended.expect(2)
+    assert "Error: cannot write 'nowhere/r.json': No such file or directory" in ended.err
+    assert not has_option(column, "--junit") or not ended.junit_is_red
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("redirection", "options", "reason"),
+    [
+        ("> /dev/full", "", "No space left on device"),
+        ("> /dev/full", "--json -", "No space left on device"),
+        (">&-", "", "Bad file descriptor"),
+        (">&-", "--json -", "Bad file descriptor"),
+    ],
+)
+def test_a_full_or_closed_standard_output_is_an_error(tmp_path, redirection, options, reason):
+    if "full" in redirection and not Path("/dev/full").exists():
+        pytest.skip("needs /dev/full")
+    column = next(column for column in COLUMNS if column.name == "subject")
+    line = write_project(tmp_path, column, f"{options} --junit junit.xml")
+    shell = f"{shlex.quote(sys.executable)} -m {line} {redirection}"
+
+    done = subprocess.run(["sh", "-c", shell], cwd=tmp_path, capture_output=True, check=False)
+
+    ended = Ended(done.returncode, "", done.stderr.decode(), tmp_path)
+    ended.expect(2)
+    assert ended.err.count(f"Error: cannot write to standard output: {reason}") == 1
+    assert not ended.junit_is_red
+
+
+@pytest.mark.slow
 @columns("fails")
 def test_a_failure_can_be_replayed_and_accepted(tmp_path, column):
-    """Its id survives moved lines, another folder, and another spelling of the code."""
+    """Its id survives moved lines, another folder, and another spelling of the code.
+
+    A report that cannot be written does not hide the failure behind the status 2.
+    """
     loads = "loads" in column.traits
     options = offered(column, "--json r.json", "--junit junit.xml", "--replays 'my replays'")
     if column.name == "manifests":  # only the scenarios of `run` have replay files
         options = "--json r.json --junit junit.xml"
+    options += " " + offered(column, "--report nowhere/report.html")
     spelling = "my tests/mine.py:Mine" if loads else "mine.py"
 
     failed = run_in(tmp_path, column, options, spelling=spelling, bug=True)
 
     failed.expect(1)
+    assert ("Error: cannot write 'nowhere/" in failed.err) == has_option(column, "--report")
     if column.name == "pytest":
         document, ids = "", set(re.findall(r"--kactors-accept (\S+)", failed.out))
     else:
@@ -156,6 +219,7 @@ def test_a_failure_can_be_replayed_and_accepted(tmp_path, column):
     assert all(name in failed.out + failed.err for name in ids)
     if "replay" in column.traits:
         expect_replays(failed)
+        assert (tmp_path / "my replays/.gitignore").read_text().endswith("\n*\n")
 
     accepted = run_in(
         tmp_path,

@@ -90,4 +90,4 @@ def test_a_machine_without_ipv6_says_so(tmp_path: Path, monkeypatch: pytest.Monk
             masters=1, nodes=1, knobs={}, ip_families=["IPv6"], images="images.yaml",
             now=datetime(2026, 1, 1, tzinfo=UTC),
         )  # fmt: skip
-    assert not list(directory.root.iterdir())
+    assert [path.name for path in directory.root.iterdir()] == [".gitignore"]
