@@ -3,7 +3,7 @@
 import os
 import sys
 from collections.abc import Buffer, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from io import FileIO, TextIOWrapper
 
 from kactors.console.safe_output import STDOUT_NAME, report_unwritten
@@ -45,7 +45,6 @@ def stdout_errors_reported() -> Iterator[None]:
     try:
         yield
     finally:
-        try:
+        with suppress(BrokenPipeError):
             stream.flush()
-        finally:
-            del vars(file)["write"]
+        del vars(file)["write"]
