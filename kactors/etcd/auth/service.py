@@ -6,6 +6,7 @@ has the name of the client's host, which its certificate proves. Members, and al
 hosts, have all rights, because they are part of the cluster.
 """
 
+import secrets  # noqa: TID251 - only on live hosts
 from typing import Final
 
 from kactors.actors.handlers import serves
@@ -155,6 +156,8 @@ class AuthService(MemberBase):
 
     def _drawn(self, size: int) -> bytes:
         """Return random bytes: unpredictable in the live world, repeatable in a simulated one."""
+        if not self.life.system.is_simulated:  # a live world has a seed, too, which may be known
+            return secrets.token_bytes(size)
         raft = self.parts.driver.raft
         self._draws += 1
         return self.random("auth", raft.term, raft.log.last_index, self._draws).randbytes(size)
