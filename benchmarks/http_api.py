@@ -14,6 +14,7 @@ Run with ``python -m benchmarks.http_api [--quick] [--json]``.
 
 import json
 import os
+import secrets  # noqa: TID251 - the key of a real port
 import socket
 import subprocess
 import sys
@@ -47,7 +48,10 @@ from kactors.transport.memory import MemoryHub
 from kactors.transport.streams import network_of
 
 BODY: Final = b"x" * 1024
-AUTHORITY: Final = TokenAuthority.from_seed(0)
+#: The server has a real port, so the key of its tokens is random. It inherits it in this variable.
+_KEY_VARIABLE: Final = "KACTORS_BENCHMARK_KEY"
+_KEY: Final = os.environ.get(_KEY_VARIABLE) or str(secrets.randbits(256))
+AUTHORITY: Final = TokenAuthority.from_seed(int(_KEY))
 TOKEN: Final = AUTHORITY.for_user(admin_user())
 MAPS: Final = "/api/v1/namespaces/default/configmaps"
 _ANSWER: Final = b"HTTP/1.1 200 OK\r\ncontent-length: 1024\r\n\r\n" + BODY
@@ -168,7 +172,8 @@ def running(kind: str) -> Iterator[Server]:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     itself = [sys.executable, "-m", "benchmarks.http_api", kind, str(port)]
-    process = subprocess.Popen(itself)  # noqa: S603 - this very file
+    variables = {**os.environ, _KEY_VARIABLE: _KEY}
+    process = subprocess.Popen(itself, env=variables)  # noqa: S603 - this very file
     server = Server(port, process.pid)
     until = time.monotonic() + _PATIENCE
     try:

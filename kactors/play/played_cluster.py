@@ -7,8 +7,9 @@ A `Scenario` describes a cluster, its workload, and optionally steps, faults and
 Everything that comes from outside is an `Input`: the bytes of a client, a fault that the user
 injects, or the order to heal all faults. `PlayedCluster.take` applies an input and returns it with
 its virtual time, and the caller keeps these. The simulation is deterministic, so
-`PlayedCluster.replay` reaches the same state from the same seed and inputs, at any speed. That is
-how a session goes back in time. The *digest*, a hash of all messages so far, shows that it has.
+`PlayedCluster.replay` reaches the same state from the same seed, key of the tokens and inputs, at
+any speed. That is how a session goes back in time. The *digest*, a hash of all messages so far,
+shows that it has.
 
 There are two clocks. Names that end in ``_ns`` count from the start of the simulation. Names that
 end in ``_s`` count from the moment when the cluster was ready, and are what users see.
@@ -21,12 +22,14 @@ the objects in etcd (``truth``), the administrator who takes the scenario's step
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from types import TracebackType
 from typing import Any, Final, Self
 
 import attrs
 
 from kactors.api.redaction import Redactor
+from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.evidence.digest import Digest, Name
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.errors import FaultError
@@ -39,6 +42,7 @@ from kactors.play.futures import Futures, serve
 from kactors.play.incidents import Incident, incident_numbered
 from kactors.play.outside import Emit, Input, Kind, Outside
 from kactors.play.requests_done import RequestsDone, steps_of
+from kactors.play.seeded_tokens import with_seeded_tokens
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.probes import probing
 from kactors.scenario.clients import ApiLoad
@@ -48,7 +52,7 @@ from kactors.scenario.runner.coverage import coverage_of
 from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, prepare
-from kactors.scenario.runner.run_environment import RunEnvironment
+from kactors.scenario.runner.run_environment import RunEnvironment, beginning_of
 from kactors.scenario.runner.timeline import FaultSpan, fault_spans
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.administrator import Performed
@@ -133,6 +137,8 @@ class PlayedCluster:
         seed: the seed of all random choices.
         emit: called with the number of a connection and data for its client; None ends it.
         each_second: called after each virtual second of the start; returns whether to abort.
+        authority: signs the cluster's tokens. The default follows from the seed, and so must not
+            stand behind a real port.
 
     Attributes:
         environment: the cluster and its observers.
@@ -150,6 +156,7 @@ class PlayedCluster:
         seed: int = 0,
         emit: Emit = _ignore,
         each_second: Callable[[RunEnvironment], bool] | None = None,
+        authority: TokenAuthority | None = None,
     ) -> None:
         self.scenario = scenario = scenario.drawn(seed)  # this chooses its random faults
         self.seed = seed
@@ -157,14 +164,23 @@ class PlayedCluster:
         # Users break the cluster on purpose. So there are no oracles (the built-in checks of
         # invariants), and a missed goal does not end the run.
         options = Options(
-            oracles=(), keep_going=True, each_second=each_second, digest=self.messages
+            oracles=(),
+            keep_going=True,
+            each_second=each_second,
+            digest=self.messages,
+            authority=authority,
         )
         self.environment = prepare(scenario, seed, options)
         self.cluster = self.environment.cluster
         self.ended = ""
         self.heals: list[tuple[float, list[str]]] = []
         self.incident: tuple[Incident, float] | None = None
-        self.requests = RequestsDone(self.environment.clock, self.environment.truth)
+        saved_body = partial(
+            with_seeded_tokens,
+            secret=self.cluster.blueprint.authority,
+            seeded=TokenAuthority.from_seed(beginning_of(seed)),
+        )
+        self.requests = RequestsDone(self.environment.clock, self.environment.truth, saved_body)
         self._kernel = self.environment.world.simulation.kernel
         # After going back in time, clients may hold resource versions from the abandoned future.
         # The HTTP servers that `serve` starts answer those with 410, so that clients list again.

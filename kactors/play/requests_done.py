@@ -1,7 +1,7 @@
 """The requests of external clients, and their conversion to scenario steps."""
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 import attrs
@@ -75,24 +75,29 @@ class RequestsDone:
     Args:
         clock: the scenario time.
         truth: provides the stored objects.
+        saved_body: returns the body of a write as it may be saved.
 
     Attributes:
         latest: the latest requests of all kinds.
-        writes: all that changed something.
+        writes: all that changed something, with the bodies that are saved.
     """
 
-    def __init__(self, clock: ScenarioClock, truth: GroundTruth) -> None:
+    def __init__(
+        self, clock: ScenarioClock, truth: GroundTruth, saved_body: Callable[[bytes], bytes]
+    ) -> None:
         self.latest: deque[AnsweredRequest] = deque(maxlen=_REQUESTS_MAX)
         self.writes: list[AnsweredRequest] = []
         self._clock = clock
         self._truth = truth
+        self._saved_body = saved_body
 
     def add(self, request: Request, status: int) -> None:
         """Add a request with the status code of its response."""
         done = AnsweredRequest(self._clock.now_s, request, status, self._node_of(request))
         self.latest.append(done)
         if done.changes:
-            self.writes.append(done)
+            saved = attrs.evolve(request, body=self._saved_body(request.body))
+            self.writes.append(attrs.evolve(done, request=saved))
 
     def _node_of(self, request: Request) -> str:
         """Return the node of an evicted pod, whose name would differ in another run."""

@@ -43,7 +43,6 @@ from kactors.play.page_server import PageServer
 from kactors.play.snapshots import Worlds
 from kactors.runtime import current_host
 from kactors.runtime.clock import NANOSECONDS
-from kactors.scenario.runner.run_environment import beginning_of
 from kactors.system import platforms
 from kactors.transport.ca import CA_CERTIFICATE
 from kactors.transport.endpoint import split_endpoint
@@ -78,20 +77,20 @@ class PlayServer:
 
     Args:
         directory: the directory for the kubeconfig and the sockets.
-        seed: the seed of the cluster, from which its tokens are derived.
+        authority: signs the tokens that the simulated API servers accept.
         log: called with each log message.
     """
 
-    def __init__(self, directory: PlayDirectory, seed: int, log: Callable[[str], None]) -> None:
+    def __init__(
+        self, directory: PlayDirectory, authority: TokenAuthority, log: Callable[[str], None]
+    ) -> None:
         self._directory = directory
         self._log = log
         # The queue of data for each API client, by the number of its connection.
         self._clients: dict[int, trio.MemorySendChannel[bytes]] = {}
         self._last_connection = 0
         self._last_progress = ""
-        # The simulated API servers derive their key from the seed of the cluster's start, which
-        # neighbouring seeds share. With the same one, they accept this token.
-        self._token = TokenAuthority.from_seed(beginning_of(seed)).for_user(admin_user())
+        self._token = authority.for_user(admin_user())
         self.worlds = Worlds(self._handle_frame)
         self._page = PageServer(self.command)
         directory.make()

@@ -33,7 +33,7 @@ def play(
         CannotPlay: another played cluster uses the directory.
         OSError, TlsError: the directory or the ports cannot be used.
     """
-    server = PlayServer(directory, settings.seed, log)
+    server = PlayServer(directory, settings.authority, log)
 
     def simulate() -> None:
         server.leave_to_parent()

@@ -37,6 +37,7 @@ from typing import Any, Final
 
 import attrs
 
+from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.forks.forked_process import leave_signals_to_parent
 from kactors.play.directory import connected
 from kactors.play.errors import CannotPlay
@@ -80,12 +81,15 @@ class WorldSettings:
         speed: virtual seconds per real second, or `IDLE`, with which time advances only while all
             clients wait.
         stopped: whether time is stopped at first.
+        authority: signs the cluster's tokens. They open a real port, so its key is new in each
+            session. It exists only in the memory of the server, the simulation and its snapshots.
     """
 
     opening: Opening
     seed: int = 0
     speed: float = 1.0
     stopped: bool = False
+    authority: TokenAuthority = attrs.field(factory=TokenAuthority.generate, init=False)
 
 
 def run_world(socket_path: Path, settings: WorldSettings) -> None:
@@ -123,7 +127,11 @@ class _World:
         # The unanswered ``forward`` commands: the virtual time to reach, and the command's number.
         self._forwards: list[tuple[int, int]] = []
         self.played = PlayedCluster(
-            settings.opening.scenario, settings.seed, self._emit, self._report_start
+            settings.opening.scenario,
+            settings.seed,
+            self._emit,
+            self._report_start,
+            settings.authority,
         )
         self.picture = Picture(self.played)
         environment = self.played.environment

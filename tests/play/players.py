@@ -10,17 +10,18 @@ from kactors.play.outside import Input
 from kactors.play.played_cluster import PlayedCluster
 from kactors.scenario.oracles.end_state import EndRecorder
 
-TOKEN = TokenAuthority.from_seed(0).for_user(admin_user())
 SECOND = 10**9
 
 
 class Player:
     """Plays a cluster of one node, and keeps the record."""
 
-    def __init__(self) -> None:
+    def __init__(self, authority: TokenAuthority | None = None) -> None:
         self.received: dict[int, bytes] = {}
         self.record: list[Input] = []
-        self.played = PlayedCluster(plain_cluster(3, 1, replicas=1).scenario, 0, self._take)
+        scenario = plain_cluster(3, 1, replicas=1).scenario
+        self.played = PlayedCluster(scenario, 0, self._take, authority=authority)
+        self.token = self.played.cluster.blueprint.authority.for_user(admin_user())
         self.end = EndRecorder(self.played.environment.scene)
 
     def _take(self, number: int, data: bytes | None) -> None:
@@ -38,7 +39,7 @@ class Player:
         """Send a request on a new connection; return the status and the answer."""
         sent = b"" if body is None else json.dumps(body).encode()
         head = (
-            f"{method} {path} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {TOKEN}\r\n"
+            f"{method} {path} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {self.token}\r\n"
             f"content-type: {kind or 'application/json'}\r\ncontent-length: {len(sent)}\r\n\r\n"
         )
         self.input("open", number)

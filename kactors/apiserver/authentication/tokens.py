@@ -6,7 +6,8 @@ cluster's components and nodes, which stand for the client certificates that ups
 
 Live clusters sign with ES256, as upstream's do: other services that read tokens know it. Simulated
 ones sign with Ed25519. Its signature depends on nothing but the key and the text, so that a cluster
-whose key comes from a seed issues the same tokens in every run.
+whose key comes from a seed issues the same tokens in every run. Anybody can compute those, so a
+simulated cluster behind a real port has a random key, whose tokens have the same lengths.
 
 Source: ``pkg/serviceaccount/claims.go`` and ``jwt.go`` of Kubernetes.
 """
@@ -99,10 +100,15 @@ class TokenAuthority:
 
     @classmethod
     def from_seed(cls, seed: int, issuer: str = DEFAULT_ISSUER) -> "TokenAuthority":
-        """Return an authority whose key is derived from a seed, for simulated clusters."""
+        """Return an authority whose key follows from a seed, for clusters without a real port."""
         text = f"kactors service account key {seed}"
         raw = hashlib.blake2b(text.encode(), digest_size=32).digest()
         return cls(Ed25519PrivateKey.from_private_bytes(raw), issuer)
+
+    @classmethod
+    def generate(cls) -> "TokenAuthority":
+        """Return an authority with a new secret key, for a simulated cluster behind a real port."""
+        return cls(Ed25519PrivateKey.generate())
 
     @classmethod
     def from_pem(cls, pem: bytes, issuer: str = DEFAULT_ISSUER) -> "TokenAuthority":
@@ -152,17 +158,30 @@ class TokenAuthority:
         }
         return self._sign_token({**signed, "jti": claims.id} if claims.id else signed)
 
+    def reissue(self, token: str, origin: "TokenAuthority") -> str:
+        """Return a token of this authority with the claims of one that ``origin`` has signed.
+
+        Raises:
+            TokenRefused: the signature is invalid.
+        """
+        return self._sign_token(json.loads(origin._verified_payload(token)))
+
     def _sign_token(self, claims: dict[str, Any]) -> str:
         if not isinstance(self._key, Ed25519PrivateKey):
             return jwt.encode(claims, self._signing_jwk, self._algorithm, self._headers)
         # PyJWT gives the same token, but loading it takes longer than all tokens of a simulation.
-        header = {"alg": self._algorithm, **self._headers, "typ": "JWT"}
-        parts = [json.dumps(part, separators=(",", ":")).encode() for part in (header, claims)]
-        signed = ".".join(map(_base64, parts))
+        payload = _compact_json(claims)
+        signed = f"{self.prefix}{_base64(payload)}"
         token = f"{signed}.{_base64(self._key.sign(signed.encode()))}"
         if len(self._issued) < _ISSUED_MAX:
-            self._issued[token] = parts[1]
+            self._issued[token] = payload
         return token
+
+    @cached_property
+    def prefix(self) -> str:
+        """The text with which all tokens of this authority begin: their header and a dot."""
+        header = {"alg": self._algorithm, **self._headers, "typ": "JWT"}
+        return f"{_base64(_compact_json(header))}."
 
     def public_keys(self) -> Object:
         """Return the keys that verify the tokens, as a JSON Web Key Set."""
@@ -202,6 +221,10 @@ class TokenAuthority:
         except jwt.PyJWTError as problem:
             raise TokenRefused(f"the token is not valid: {problem}") from problem
         return payload
+
+
+def _compact_json(value: dict[str, Any]) -> bytes:
+    return json.dumps(value, separators=(",", ":")).encode()
 
 
 def _base64(data: bytes) -> str:

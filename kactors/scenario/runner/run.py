@@ -28,6 +28,7 @@ from typing import Final
 
 import attrs
 
+from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.cluster.custom_controllers import controller_hosts
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.digest import Digest
@@ -99,6 +100,8 @@ class Options:
             is slower, and must give the same digest.
         trace: keep a structured trace of the run.
         digest: the hash to which every delivered message is added. Equal digests mean equal runs.
+        authority: signs the bearer tokens, instead of a key that follows from the seed. The run
+            takes the same course, but its digest differs, because messages contain tokens.
         oracles: the constructors of the oracles that check the run; all by default.
         reference: compare the final state with that of the same run without faults. This takes one
             further run, or up to three if the states differ.
@@ -112,6 +115,7 @@ class Options:
     paranoid: bool = False
     trace: bool = False
     digest: Digest | None = None
+    authority: TokenAuthority | None = None
     oracles: Sequence[Callable[[Scene], Oracle]] = ORACLES
     reference: bool = False
     keep_going: bool = False
@@ -160,6 +164,7 @@ def prepare(scenario: Scenario, seed: int, options: Options | None = None) -> Ru
         paranoid=options.paranoid,
         trace=options.trace,
         digest=options.digest,
+        authority=options.authority,
         keep_going=options.keep_going,
         acceptance=options.acceptance,
         each_second=options.each_second,

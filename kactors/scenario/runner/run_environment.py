@@ -26,6 +26,7 @@ from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.api.requests import ApiRequest
 from kactors.api.volume_binding import default_storage_class as default_class_of
+from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.cluster.addresses import ADMIN_HOST
 from kactors.cluster.builtin_manifests import DEFAULT_STORAGE_CLASS, default_storage_class
 from kactors.cluster.simulated import SimulatedCluster
@@ -191,6 +192,7 @@ class RunEnvironment:
         *,
         trace: bool = False,
         digest: Digest | None = None,
+        authority: TokenAuthority | None = None,
         takes_images: bool = False,
         **options: Any,
     ) -> Self:
@@ -199,6 +201,7 @@ class RunEnvironment:
         Args:
             trace: whether to record a structured trace.
             digest: records every delivery.
+            authority: signs the bearer tokens, instead of a key that follows from the seed.
             takes_images: whether images can be added to the cluster later.
             options: the remaining arguments of the class.
         """
@@ -210,6 +213,7 @@ class RunEnvironment:
             controllers=scenario.controllers,
             plugins=scenario.plugins,
             images=scenario.images if scenario.images or takes_images else None,
+            authority=authority,
             timing=scenario.timing or "ideal",
             trace=trace,
             digest=digest,
