@@ -99,6 +99,7 @@ async def open_node(
     folder: str | PathLike[str] | None,
     *,
     tls: str | PathLike[str] | TlsConfig | None,
+    insecure: bool = False,
     listen: str | None = None,
     timeout: float = 30.0,
     observer: Observer | None = None,
@@ -115,7 +116,9 @@ async def open_node(
         peers: the ``host:port`` of each member of the Raft group, by its name.
         folder: the directory for the data of a member; other hosts need none.
         tls: the directory with ``ca.crt``, ``NAME.crt`` and ``NAME.key``, or the loaded
-            certificates. With None, anybody who can connect may pose as any host.
+            certificates. With None, anybody who can connect may pose as any host, so the node
+            listens only at loopback addresses.
+        insecure: whether a node without TLS may listen at other addresses, too.
         listen: the ``host:port`` to listen at; by default that in ``peers``.
         timeout: the seconds after which a request gives up, unless it names another limit.
         observer: the hook for traces, around each request and each handler.
@@ -123,6 +126,7 @@ async def open_node(
 
     Raises:
         EntityConfigError: a class or a setting is invalid.
+        EndpointError: the node cannot listen at its address, or not without TLS.
         GaveUpError: the host cannot go on; the text has the remedy.
     """
     if not isinstance(peers, Mapping):
@@ -143,7 +147,9 @@ async def open_node(
     config = load_tls(Path(tls), name, now=now) if isinstance(tls, str | PathLike) else tls
 
     def transport(life: int) -> TcpTransport:
-        return TcpTransport(host=name, incarnation=life, listen=listen, peers=peers, tls=config)
+        return TcpTransport(
+            host=name, incarnation=life, listen=listen, peers=peers, tls=config, insecure=insecure
+        )
 
     was_cancelled = False
     try:

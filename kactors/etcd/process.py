@@ -60,6 +60,7 @@ class Transports:
             listen=self.listen,
             peers=self.peers,
             tls=self.tls,
+            insecure=self.tls is None,  # the commands go without TLS only with --insecure
         )
         return self._transport
 

@@ -2,6 +2,7 @@
 
 import socket
 from collections.abc import Mapping
+from ipaddress import ip_address
 
 from kactors.runtime.live.backend import current_backend
 from kactors.system import platforms
@@ -25,7 +26,8 @@ class TcpTransport(StreamTransport):
             that only dials.
         peers: the address book, ``{host: "host:port"}``.
         tls: the host's TLS. None means unencrypted connections, on which any program can read the
-            traffic and impersonate any host.
+            traffic and impersonate any host. Such a host listens only at loopback addresses.
+        insecure: whether a host without TLS may listen at other addresses, too.
         options: timeouts and limits.
         seed: the seed from which the jitter of the backoff is drawn.
 
@@ -41,10 +43,12 @@ class TcpTransport(StreamTransport):
         listen: str | None,
         peers: Mapping[str, str],
         tls: TlsConfig | None,
+        insecure: bool = False,
         options: StreamOptions = StreamOptions(),  # noqa: B008 - frozen
         seed: int = 0,
     ) -> None:
         self._silence_seconds = min(options.silence_seconds, _KERNEL_TIMEOUT_SECONDS_MAX)
+        self._is_loopback_only = tls is None and not insecure
         super().__init__(
             host=host,
             incarnation=incarnation,
@@ -61,8 +65,11 @@ class TcpTransport(StreamTransport):
 
     async def _listen(self, endpoint: str) -> list[socket.socket]:
         host, port = split_endpoint(endpoint)
+        backend = current_backend()
         try:
-            return await current_backend().listen_tcp(host, port, _BACKLOG)
+            if self._is_loopback_only:
+                _require_loopback(endpoint, await backend.listening_addresses(host))
+            return await backend.listen_tcp(host, port, _BACKLOG)
         except OSError as error:
             raise EndpointError(
                 f"cannot listen at {endpoint}: {error}; choose another endpoint, or end "
@@ -88,3 +95,15 @@ class TcpTransport(StreamTransport):
 
     def _unlisten(self, listening: socket.socket) -> None:
         listening.close()
+
+
+def _require_loopback(endpoint: str, addresses: list[str]) -> None:
+    """Raise `EndpointError` if other machines may reach one of an endpoint's addresses."""
+    for address in addresses:
+        if not ip_address(address).is_loopback:
+            raise EndpointError(
+                f"cannot listen at {endpoint} without TLS: {address} is not a loopback address, "
+                "and anybody who connects could pose as any host. Give `tls` certificates from "
+                "`kactors certs`, listen at 127.0.0.1, or pass `insecure=True` if you trust the "
+                "whole network"
+            )

@@ -223,6 +223,10 @@ class AsyncioBackend:
             unless_connected.pop_all()
         return connecting
 
+    async def listening_addresses(self, host: str) -> list[str]:
+        """Return the IP addresses of ``host``, at which `listen_tcp` would listen."""
+        return [address[0] for _, address in await self._resolve(host, 0, socket.AI_PASSIVE)]
+
     async def listen_tcp(self, host: str, port: int, backlog: int) -> list[socket.socket]:
         """Return a listening socket for each address of ``host``."""
         addresses = await self._resolve(host, port, socket.AI_PASSIVE)

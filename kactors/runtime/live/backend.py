@@ -107,6 +107,10 @@ class Backend(Protocol):
         """Return a non-blocking socket that is connected to one in the file system."""
         ...
 
+    async def listening_addresses(self, host: str) -> list[str]:
+        """Return the IP addresses of ``host``, at which `listen_tcp` would listen."""
+        ...
+
     async def listen_tcp(self, host: str, port: int, backlog: int) -> list[socket.socket]:
         """Return a listening, non-blocking socket for each address of ``host``."""
         ...

@@ -144,6 +144,14 @@ class TrioBackend:
         """Return a socket that is connected to one in the file system."""
         return _detach((await trio.open_unix_socket(path)).socket)
 
+    async def listening_addresses(self, host: str) -> list[str]:
+        """Return the IP addresses of ``host``, at which `listen_tcp` would listen."""
+        require_host_name(host)
+        entries = await trio.socket.getaddrinfo(
+            host, 0, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
+        )
+        return [str(address[0]) for *_, address in entries]
+
     async def listen_tcp(self, host: str, port: int, backlog: int) -> list[socket.socket]:
         """Return a listening socket for each address of ``host``."""
         require_host_name(host)
