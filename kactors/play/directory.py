@@ -16,6 +16,7 @@ from typing import Any
 
 import attrs
 
+from kactors.console.git_ignore import make_ignored_folder
 from kactors.play.errors import CannotPlay, NoPlayedCluster
 from kactors.system import platforms
 
@@ -58,8 +59,8 @@ class PlayDirectory:
         return self.root / "pki"
 
     def make(self) -> None:
-        """Create the directory, accessible only for this user."""
-        self.root.mkdir(parents=True, exist_ok=True)
+        """Create the directory, accessible only for this user and ignored by Git."""
+        make_ignored_folder(self.root, _MODE)
         self.root.chmod(_MODE)
 
 

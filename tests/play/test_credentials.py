@@ -84,6 +84,15 @@ def test_a_saved_session_has_the_tokens_of_the_seed(door: Door, tmp_path: Path) 
     assert config_map == {"token": SEEDED_TOKEN}
 
 
+def test_the_directory_is_private_and_ignored_by_git(tmp_path: Path) -> None:
+    directory = PlayDirectory(tmp_path / "new")
+
+    directory.make()
+
+    assert directory.root.stat().st_mode & 0o777 == 0o700
+    assert "*" in (directory.root / ".gitignore").read_text().splitlines()
+
+
 @pytest.mark.parametrize("layers", [0, 1, 2])
 def test_only_the_secret_tokens_are_replaced(layers: int) -> None:
     secret = TokenAuthority.generate()
