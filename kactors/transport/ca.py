@@ -1,8 +1,8 @@
 """A cluster's own certificate authority, and the PEM files of its hosts.
 
-A directory contains ``ca.crt`` and, where certificates are issued, ``ca.key``; each host adds
-``<host>.crt`` and ``<host>.key``. Only the owner of a key file can read it. The present time is an
-argument.
+A directory contains ``ca.crt`` and, where certificates are issued, ``authority/ca.key``; each host
+adds ``<host>.crt`` and ``<host>.key``. Only the owner of a key file can read it. The present time
+is an argument.
 """
 
 import ipaddress
@@ -18,13 +18,15 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from kactors.console.git_ignore import make_ignored_folder
 from kactors.console.safe_output import NewFile, replace_file, replace_files
 from kactors.transport.errors import CertificateExpiredError, CertificateFileError, TlsError
 from kactors.transport.framing import HOST_LENGTH_MAX
 from kactors.transport.tls import load_certificates, load_key
 
 CA_CERTIFICATE: Final = "ca.crt"
-CA_KEY: Final = "ca.key"
+#: The key has a subdirectory, which ``kubectl create secret --from-file DIRECTORY`` leaves out.
+CA_KEY: Final = Path("authority", "ca.key")
 CA_LIFETIME: Final = timedelta(days=3650)
 HOST_LIFETIME: Final = timedelta(days=365)
 LOOPBACK: Final = ("127.0.0.1", "::1")
@@ -35,6 +37,7 @@ BACKDATED: Final = timedelta(minutes=5)
 _COMMON_NAME_LENGTH_MAX: Final = 64  # of X.509; what counts are the alternative names anyway
 _CERTIFICATE_MODE: Final = 0o644
 _KEY_MODE: Final = 0o600
+_KEY_DIRECTORY_MODE: Final = 0o700
 
 
 @attrs.frozen
@@ -55,9 +58,11 @@ class Credentials:
 
     def save(self, directory: Path) -> None:
         """Write ``ca.crt``, ``<host>.crt`` and ``<host>.key``, replacing what is there."""
-        if f"{self.host.lower()}.key" == CA_KEY:
-            raise TlsError(f"{CA_KEY} is the authority's key: choose another name for the host")
-        directory.mkdir(parents=True, exist_ok=True)
+        if f"{self.host.lower()}.key" == CA_KEY.name:
+            raise TlsError(
+                f"{CA_KEY.name} is the authority's key: choose another name for the host"
+            )
+        make_ignored_folder(directory)
         replace_files(
             [
                 NewFile(directory / CA_CERTIFICATE, self.ca_pem, _CERTIFICATE_MODE),
@@ -67,13 +72,39 @@ class Credentials:
         )
 
 
+def key_file(directory: Path) -> Path:
+    """Return the file of the authority's key, which may also lie beside the certificates."""
+    beside = directory / CA_KEY.name
+    return beside if beside.exists() and not (directory / CA_KEY).exists() else directory / CA_KEY
+
+
+def set_key_apart(directory: Path) -> bool:
+    """Move an authority's key from beside the certificates to `CA_KEY`; return whether it moved.
+
+    Raises:
+        CertificateFileError: there is a key in both places.
+    """
+    beside, apart = directory / CA_KEY.name, directory / CA_KEY
+    if not beside.exists():
+        return False
+    if apart.exists():
+        raise CertificateFileError(
+            f"{beside} would get into a Secret that is made from {directory}: remove it, "
+            f"because the authority's key is {apart}"
+        )
+    make_ignored_folder(apart.parent, _KEY_DIRECTORY_MODE)
+    beside.rename(apart)
+    return True
+
+
 def _load_signing_key(
     directory: Path, certificate: x509.Certificate | None
 ) -> ec.EllipticCurvePrivateKey:
-    key = load_key(directory / CA_KEY, belongs_to=certificate)
+    path = key_file(directory)
+    key = load_key(path, belongs_to=certificate)
     if not isinstance(key, ec.EllipticCurvePrivateKey):
         raise CertificateFileError(
-            f"{directory / CA_KEY} holds a {type(key).__name__}, this authority signs with "
+            f"{path} holds a {type(key).__name__}, this authority signs with "
             "elliptic curves: keep using the tool that made the key"
         )
     return key
@@ -132,7 +163,7 @@ class Authority:
         """
         if (directory / CA_CERTIFICATE).exists():
             return cls.load(directory)
-        if (directory / CA_KEY).exists():
+        if key_file(directory).exists():
             authority = cls.create(name, now=now, key=_load_signing_key(directory, None))
             replace_file(
                 directory / CA_CERTIFICATE, authority.certificate_pem, mode=_CERTIFICATE_MODE
@@ -156,17 +187,16 @@ class Authority:
         return authority
 
     def save(self, directory: Path) -> None:
-        """Write ``ca.crt`` and ``ca.key``; the key allows impersonating any host.
+        """Write ``ca.crt`` and ``authority/ca.key``; the key allows impersonating any host.
 
         Raises:
             FileExistsError: there is an authority already; its hosts would be cut off.
         """
-        directory.mkdir(parents=True, exist_ok=True)
-        for name in (CA_CERTIFICATE, CA_KEY):
-            if (directory / name).exists():
-                raise FileExistsError(
-                    f"{directory / name} exists: remove it if no host needs it any more"
-                )
+        for path in (directory / CA_CERTIFICATE, key_file(directory)):
+            if path.exists():
+                raise FileExistsError(f"{path} exists: remove it if no host needs it any more")
+        make_ignored_folder(directory)
+        make_ignored_folder(directory / CA_KEY.parent, _KEY_DIRECTORY_MODE)
         replace_file(directory / CA_KEY, private_key_pem(self._key), mode=_KEY_MODE)
         replace_file(directory / CA_CERTIFICATE, self.certificate_pem, mode=_CERTIFICATE_MODE)
 

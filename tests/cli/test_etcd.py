@@ -1,5 +1,6 @@
 """``kactors etcd`` and ``kactors certs``: usage is checked before anything is done."""
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -29,9 +30,45 @@ def test_certificates_are_issued_once_and_again(tmp_path: Path) -> None:
     assert first.exit_code == 0
     assert "(new certificate authority)" in first.output
     assert "(new certificate authority)" not in run("certs", str(tmp_path), "m2").output
-    assert {path.name for path in tmp_path.iterdir()} == {
-        f"{name}.{kind}" for name in ("ca", "m1", "m2", "client-0") for kind in ("crt", "key")
-    }
+    of_hosts = {f"{name}.{kind}" for name in ("m1", "m2", "client-0") for kind in ("crt", "key")}
+    assert {path.name for path in tmp_path.iterdir()} == {"authority", "ca.crt", *of_hosts}
+
+
+def test_a_key_beside_the_certificates_issues_further_ones_and_is_moved(tmp_path: Path) -> None:
+    run("certs", str(tmp_path), "m1")
+    certificate, key = (tmp_path / "ca.crt").read_bytes(), tmp_path / "authority/ca.key"
+    secret = key.rename(tmp_path / "ca.key").read_bytes()
+    shutil.rmtree(key.parent)
+
+    result = run("certs", str(tmp_path), "m2")
+
+    assert (result.exit_code, f"{key} (moved here" in result.output) == (0, True)
+    assert ((tmp_path / "ca.crt").read_bytes(), key.read_bytes()) == (certificate, secret)
+    assert not (tmp_path / "ca.key").exists()
+
+
+def test_certificates_that_cannot_be_written_are_an_error(tmp_path: Path) -> None:
+    (tmp_path / "file").touch()
+
+    result = run("certs", str(tmp_path / "file/certificates"), "m1")
+
+    assert (result.exit_code, "cannot write" in result.output) == (2, True)
+
+
+def test_new_certificates_are_ignored_by_git(tmp_path: Path) -> None:
+    run("certs", str(tmp_path / "new"), "m1")
+
+    assert "*" in (tmp_path / "new/.gitignore").read_text().splitlines()
+
+
+def test_a_second_copy_of_the_authority_s_key_is_refused(tmp_path: Path) -> None:
+    run("certs", str(tmp_path), "m1")
+    shutil.copy(tmp_path / "authority/ca.key", tmp_path)
+
+    result = run("certs", str(tmp_path), "m2")
+
+    assert result.exit_code != 0
+    assert "ca.key would get into a Secret" in result.output
 
 
 @pytest.mark.parametrize(

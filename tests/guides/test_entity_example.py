@@ -1,5 +1,6 @@
 """The programs in examples/entities do what their page of the tutorial says."""
 
+import base64
 import json
 import os
 import re
@@ -23,12 +24,13 @@ from kactors.programs.native import NativeUnavailable
 from kactors.programs.native.container import check_containers
 from tests.guides.programs import ROOT, TUTORIAL, with_diffs
 from tests.guides.test_walkthroughs import assert_prints_what_is_shown, blocks
+from tests.kubectl.programs import unpacked
 from tests.test_dependencies import ALWAYS, FOR_METRICS, FOR_TLS
 
 pytestmark = [pytest.mark.slow, pytest.mark.live]
 
 PAGE = TUTORIAL / "entities.md"
-START, CALLS, PASSING_RUN, FAILING_RUN, _ = blocks(PAGE, "console")
+START, CALLS, PASSING_RUN, FAILING_RUN, DEPLOYMENT = blocks(PAGE, "console")
 SHORTENING = """
 import attrs
 faults = FaultPlan([Bounce("n2", start=At(2), end=For(2))])
@@ -155,6 +157,21 @@ def test_the_application_answers_as_the_page_shows(stack, stop_signal):
     log = server.communicate()[1]
     assert "Application shutdown complete" in log
     assert "Traceback" not in log
+
+
+def test_the_secret_of_the_page_has_the_keys_of_the_pods_but_not_that_of_the_authority():
+    _, _, *certs = shlex.split(START.splitlines()[0])
+    build, create, _apply = (shlex.split(line)[1:] for line in DEPLOYMENT.splitlines())
+    assert build[:2] == ["docker", "build"]
+    assert CliRunner().invoke(main, certs).exit_code == 0
+    variables = {"PATH": f"{unpacked() / 'kubectl'}:{os.environ['PATH']}", "HOME": str(Path.cwd())}
+
+    secret = subprocess.check_output([*create, "--dry-run=client", "-o", "json"], env=variables)
+
+    files = {name: base64.b64decode(text) for name, text in json.loads(secret)["data"].items()}
+    keys = {name for name, content in files.items() if b"PRIVATE KEY" in content}
+    assert keys == {"bank-0.key", "bank-1.key", "bank-2.key"}
+    assert {"ca.crt", "bank-0.crt", "bank-1.crt", "bank-2.crt"} <= set(files)
 
 
 @pytest.mark.usefixtures("_containers")

@@ -113,9 +113,10 @@ def test_keys_are_for_their_owner_alone(authority: Authority, tmp_path: Path) ->
     authority.save(directory)
     authority.issue("a", now=NOW).save(directory)
 
-    modes = {path.name: path.stat().st_mode & 0o777 for path in directory.iterdir()}
+    expected = {"ca.crt": 0o644, "a.crt": 0o644, "a.key": 0o600}
+    expected |= {"authority": 0o700, "authority/ca.key": 0o600}
 
-    assert modes == {"ca.crt": 0o644, "ca.key": 0o600, "a.crt": 0o644, "a.key": 0o600}
+    assert {name: (directory / name).stat().st_mode & 0o777 for name in expected} == expected
 
 
 def test_an_authority_is_not_overwritten(authority: Authority, tmp_path: Path) -> None:
@@ -158,7 +159,7 @@ def test_an_authority_with_another_ones_key(tmp_path: Path) -> None:
     """A certificate and a key that do not belong together are no authority."""
     for name in ("one", "two"):
         Authority.create(name, now=NOW).save(tmp_path / name)
-    (tmp_path / "two" / "ca.key").replace(tmp_path / "one" / "ca.key")
+    (tmp_path / "two/authority/ca.key").replace(tmp_path / "one/authority/ca.key")
 
     with pytest.raises(CertificateMismatchError, match="is not the key of"):
         Authority.load(tmp_path / "one")

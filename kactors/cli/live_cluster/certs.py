@@ -7,7 +7,8 @@ import click
 
 from kactors.cli.common.output import echo, error_text
 from kactors.cli.common.shared_options import warn_given
-lazy from kactors.transport.ca import CA_CERTIFICATE, Authority
+from kactors.console.safe_output import report_unwritten
+lazy from kactors.transport.ca import CA_CERTIFICATE, CA_KEY, Authority, set_key_apart
 lazy from kactors.transport.errors import TlsError
 
 
@@ -23,8 +24,10 @@ lazy from kactors.transport.errors import TlsError
 def certs(directory: Path, hosts: tuple[str, ...], name: str) -> None:
     """Create TLS certificates for HOSTS in DIRECTORY.
 
-    The first call also creates the certificate authority (ca.crt and ca.key). Anyone who can read
-    ca.key can impersonate every host: move it to a safe place once all certificates are issued.
+    The first call also creates the certificate authority (ca.crt and authority/ca.key). Anyone who
+    can read its key can impersonate every host, and no host needs it. So give hosts only the files
+    directly in DIRECTORY, as `kubectl create secret --from-file DIRECTORY` does. A ca.key among
+    those is moved to authority/ca.key.
 
     Examples:
       kactors certs pki m1 m2 m3 client-0
@@ -37,8 +40,12 @@ def certs(directory: Path, hosts: tuple[str, ...], name: str) -> None:
             echo(f"{directory / CA_CERTIFICATE} (new certificate authority)")
         else:
             warn_given(["name"], f"because {directory} has a certificate authority already")
+        if set_key_apart(directory):
+            echo(f"{directory / CA_KEY} (moved here, apart from the files for hosts)")
         for host in hosts:
             authority.issue(host, now=now).save(directory)
             echo(f"{directory / host}.crt")
-    except (TlsError, OSError) as problem:
+    except OSError as problem:
+        report_unwritten(problem.filename or directory, problem)
+    except TlsError as problem:
         raise click.ClickException(error_text(problem)) from problem

@@ -21,7 +21,7 @@ from kactors.cluster.builtin_manifests import authentication_config_map
 from kactors.cluster.live.errors import DataDirectoryBroken
 from kactors.console.safe_output import replace_file
 from kactors.controllers.certificates.authority import SigningAuthority
-from kactors.transport.ca import CA_CERTIFICATE, CA_KEY, LOOPBACK, Authority, private_key_pem
+from kactors.transport.ca import CA_CERTIFICATE, LOOPBACK, Authority, key_file, private_key_pem
 from kactors.transport.tls import load_certificate, load_key
 
 #: Maximum concurrent commands on a cluster; each needs its own certificate.
@@ -111,7 +111,7 @@ def signing_authority(pki: Path) -> SigningAuthority:
         CertificateFileError, CertificateMismatchError: its files are of no use.
     """
     certificate = load_certificate(pki / CA_CERTIFICATE)
-    key = load_key(pki / CA_KEY, belongs_to=certificate)
+    key = load_key(key_file(pki), belongs_to=certificate)
     assert isinstance(key, EllipticCurvePrivateKey), "as `Authority` makes it"
     return SigningAuthority(certificate, key)
 

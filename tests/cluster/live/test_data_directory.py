@@ -96,7 +96,7 @@ def test_secrets_are_for_their_owner(tmp_path: Path) -> None:
     """Keys and tokens can be read by their owner only."""
     directory = DataDirectory(tmp_path)
     prepare(directory)
-    secrets = [*directory.pki.glob("*.key"), directory.pki / "admin.token"]
+    secrets = [*directory.pki.rglob("*.key"), directory.pki / "admin.token"]
     assert len(secrets) > 4
     assert {stat.S_IMODE(path.stat().st_mode) for path in secrets} == {0o600}
 
