@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import trio  # noqa: TID251 - live only
 
-from kactors.console.safe_output import replace_file
+from kactors.console.safe_output import replace_file, report_unwritten
 from kactors.console.terminal_text import say
 from kactors.play.directory import PlayDirectory
 from kactors.play.errors import CannotPlay
@@ -100,7 +100,7 @@ class Session:
             text = await server.command("report", {})
             await trio.to_thread.run_sync(replace_file, path, text)
         except (CannotPlay, OSError) as problem:
-            say(f"Warning: no report was written: {problem}")
+            report_unwritten(path, problem if isinstance(problem, OSError) else str(problem))
         else:
             say(f"report: {path}")
 

@@ -86,7 +86,7 @@ ARGUMENTS = [
 #: They simulate a cluster, only to write the same kinds of files as ``run`` and ``hunt``.
 LIKE_OTHERS = {"compare", "corpus", "perturb", "replay", "verify", "why"}
 #: The words of the command lines that end with a violation, whose status stays 1.
-VIOLATED = {"fails.yaml", "history.edn", "certs"}
+VIOLATED = {"fails.yaml", "history.edn"}
 
 
 @pytest.fixture(autouse=True)
@@ -164,8 +164,7 @@ def assert_that_a_full_disk_is_reported(words: list[str]) -> None:
 
     status, errors = in_copy(invoke)
     assert "No space left on device" in errors
-    if words[:2] != ["play", "start"]:  # which has the status of the user's command
-        assert status == (1 if VIOLATED & {*words} else 2), errors
+    assert status == (1 if VIOLATED & {*words} else 2), errors
     assert contents() == before
 
 
