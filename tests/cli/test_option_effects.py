@@ -81,7 +81,7 @@ class Shell:
             _forget_imported_inputs()
         files = {}
         for path in sorted(set(Path().rglob("*")) - before, reverse=True):
-            if path.is_file():
+            if path.is_file() and path.name != ".gitignore":  # which is no result
                 files[str(path)] = _content(path)
             if line not in (command for command, _ in PRODUCTS.values()) or path.parts[0] != "kept":
                 path.unlink() if path.is_file() else path.rmdir()

@@ -14,11 +14,12 @@ def replace_closed_stdout() -> None:
     if sys.stdout is not None:
         return
     # This also takes the free descriptor, which the next file would get, with all that is printed.
-    descriptor = os.open(os.devnull, os.O_RDONLY)  # type: ignore[unreachable]
+    descriptor = os.open(os.devnull, os.O_RDONLY)
     os.set_inheritable(descriptor, True)
     file = FileIO(descriptor, "w", closefd=False)
     file.name = STDOUT_NAME
-    sys.stdout = sys.__stdout__ = TextIOWrapper(file, "utf-8", "backslashreplace")
+    stream = TextIOWrapper(file, "utf-8", "backslashreplace")
+    sys.stdout = sys.__stdout__ = stream  # type: ignore[misc]  # as if Python had opened it
 
 
 @contextmanager
