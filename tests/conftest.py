@@ -22,6 +22,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
+from kactors.console.redaction.known import KNOWN, KnownSecrets
 from kactors.faults.untested import UntestedWarning, report_pending
 from kactors.forks.forked_process import in_copy
 from kactors.interpreter.preloading import preload
@@ -194,6 +195,12 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
     if death := in_copy(run):
         pytest.fail(f"The fork of the test died: {death.why}")
     return True
+
+
+@pytest.fixture(autouse=True)
+def _no_secrets_are_known() -> None:
+    """Keep the secrets of earlier tests from being redacted in this one's output."""
+    vars(KNOWN).update(vars(KnownSecrets()))
 
 
 @pytest.fixture(scope="module", autouse=True)

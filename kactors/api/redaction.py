@@ -1,4 +1,4 @@
-"""Keeps the data of Secrets and the values of environment variables out of reports and messages.
+"""Tells `kactors.console.redaction` which values of Kubernetes objects are secret.
 
 Where an object becomes text, `redacted` replaces these values by their position. Text that others
 have written, such as a log or an error of the API server, has no positions: there a `Redactor`
@@ -14,19 +14,23 @@ Example:
 
 import json
 import re
-from base64 import b64decode, b64encode
+from base64 import b64decode
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import lru_cache
 from itertools import filterfalse
-from string import ascii_lowercase, digits
 from typing import Any, Final
-from urllib.parse import quote
 
 from kactors.api.codec import Memo
-from kactors.api.go_text import json_text
-
-REDACTED: Final = "<redacted>"
+from kactors.console.redaction import redactor
+from kactors.console.redaction.known import KNOWN
+from kactors.console.redaction.passwords import (
+    REDACTED,
+    is_ordinary,
+    is_password,
+    joined,
+    passwords_in,
+)
 
 #: Paths such as ``Pod.spec.containers[web].env[].value``. They also match misspelled and wrongly
 #: nested fields, because those are what errors show, and the usual fields of custom resources.
@@ -40,8 +44,6 @@ _SENSITIVE: Final = re.compile(
     """,
     re.VERBOSE,
 )
-#: In free text, shorter values would match by accident.
-_LENGTH_MIN: Final = 6
 #: A value such as ``cluster``, which is an ordinary word in other places.
 _WORD: Final = re.compile(r"[A-Za-z]{1,10}")
 #: The names of variables whose value is hidden even if it is such a word.
@@ -52,13 +54,14 @@ _QUOTED_VALUE: Final = re.compile(r'("(?:Value|value)": ?)("(?:[^"\\]|\\.)*")')
 _QUOTED_PATCH: Final = re.compile(
     r'(patch: Invalid value: (\\*)")(?:\{|\[|map\[).*?(?=(?<!\\)\2"|$)', re.MULTILINE
 )
-_MASKED: Final = re.compile(r"(<redacted[^<>]*>)")
+#: Any other header of a probe may carry a credential, whatever its name is.
+_PUBLIC_HEADER: Final = re.compile(r"(?i)host|user-agent|content-type|accept.*")
+#: Longer texts in a ConfigMap are dashboards or data, which would be slow to search in each run.
+_SETTINGS_MAX: Final = 20_000
+_NAMES: Final = (".name", ".namespace", ".image")
 #: Values up to this length may be URLs or the like, with a password that is also used alone.
 _COMPOUND_MAX: Final = 200
 _JOINED: Final = re.compile(r"([^:=]*+)([:=])(.+)")
-_URL_PASSWORD: Final = re.compile(r"://[^:/@]*:([^/@]+)@")
-_IN_NAMES: Final = f"{ascii_lowercase}{digits}-"
-_NAME_MAX: Final = 253
 _LEAF: Final = (str, bytes, int, float)
 
 Replacement = Callable[[str, str, Any], Any]
@@ -116,105 +119,111 @@ def _copied(value: Any, path: str, name: str, replace: Replacement) -> Any:
 
 def _with_replaced_end(text: str, path: str, replace: Replacement) -> str:
     """Replace the value in a key or a name that has one by mistake, such as ``value:hunter2``."""
-    joined = _JOINED.fullmatch(text)
-    if joined is None:
+    pair = _JOINED.fullmatch(text)
+    if pair is None:
         return text
-    return f"{joined[1]}{joined[2]}{replace(f'{path}.value', joined[1], joined[3])}"
+    return f"{pair[1]}{pair[2]}{replace(f'{path}.value', pair[1], pair[3])}"
 
 
-class Redactor:
+class Redactor(redactor.Redactor):
     """Replaces the sensitive values of known objects in free text.
 
     A value that is also the name of an object or an image, such as ``postgres``, stays visible.
+    Knowing these names, it can hide more than the last step before the output, which it tells only
+    the values that are unmistakable.
 
     Args:
         objects: the first objects; see `add`.
     """
 
     def __init__(self, *objects: Any) -> None:
-        # The name of each spelling of a value, by the spelling's beginning. A regular expression
-        # would have to be compiled again for each Secret, and would slow down with their number.
-        self._names: dict[str, dict[str, str]] = {}
+        super().__init__()
         self._values: set[str] = set()
-        self._public: set[str] = set()
         self._pod_specs = Memo[bool]()
         self.add(objects)
 
-    def add(self, value: Any, path: str = "") -> None:
-        """Learn the values in objects or patches; the arguments are those of `redacted`."""
+    def add(self, value: Any, path: str = "", *, is_input: bool = True) -> None:
+        """Learn the values in objects or patches; the first arguments are those of `redacted`.
+
+        Args:
+            is_input: False for objects that a run has made. Their values end with the run, and a
+                long search would pile them up in `KNOWN`.
+        """
         if isinstance(value, list | tuple):
             for item in value:
-                self.add(item, path)
+                self.add(item, path, is_input=is_input)
             return
         kind = value.get("kind") if isinstance(value, Mapping) else None
-        if kind == "Pod" and not path:  # those of a workload have the same spec
+        if kind == "Pod" and not path and not is_input:  # those of a workload have the same spec
             key = Memo.key_of_pod_spec(value.get("spec"))
             value = {**value, "spec": None} if self._pod_specs.get(key) else value
             self._pod_specs.put(key, True)
         if kind != "CustomResourceDefinition":  # it is very large, and only describes values
-            _copied(value, path, "", self._learn)
+            _copied(value, path, "", self._learn_input if is_input else self._learn)
+            if is_input:
+                self._learn_commands_and_headers(value)
 
     def add_settings(self, value: Any) -> None:
         """Learn the values for a chart: those of variables, and those named like credentials."""
 
         def learn(path: str, name: str, leaf: Any) -> None:
-            self._learn("Secret.setting" if _CREDENTIAL.search(name) else path, name, leaf)
+            self._learn_input("Secret.setting" if _CREDENTIAL.search(name) else path, name, leaf)
 
         _copied(value, "", "", learn)
 
+    def _learn_commands_and_headers(self, value: Any) -> None:
+        if isinstance(value, Mapping):
+            parts = [value.get("command"), value.get("args")]
+            if words := [word for part in parts if isinstance(part, list) for word in part]:
+                self._learn_passwords(joined(words), "password")
+            headers = value.get("httpHeaders") or []
+            if isinstance(headers, Mapping):  # by mistake, so that an error will quote it
+                headers = [{"name": name, "value": text} for name, text in headers.items()]
+            for header in headers if isinstance(headers, list) else [headers]:
+                name = header.get("name") if isinstance(header, Mapping) else ""
+                if not _PUBLIC_HEADER.fullmatch(str(name)):
+                    self.add({"env": [header]})
+            value = list(value.values())
+        for member in value if isinstance(value, list) else ():
+            self._learn_commands_and_headers(member)
+
+    def _learn_passwords(self, text: str, name: str) -> None:
+        KNOWN.add_text(text, name)
+        for password in passwords_in(text):
+            self.hide(password, name)
+
+    def _learn_input(self, path: str, name: str, value: Any) -> None:
+        self._learn(path, name, value)
+        text = _text_of(value)
+        if is_sensitive(path):
+            if not path.endswith("-configuration") and text not in self.public:
+                KNOWN.add_value(_plain(text, path), name)
+        elif path.endswith(_NAMES):
+            KNOWN.keep(text)
+        elif is_password(text, name) and not is_ordinary(text):
+            self.hide(text, name)
+            KNOWN.hide(text, name)
+        elif len(text) <= _SETTINGS_MAX:
+            self._learn_passwords(text, "password")
+
     def _learn(self, path: str, name: str, value: Any) -> None:
-        text = value.decode(errors="replace") if isinstance(value, bytes) else str(value)
+        text = _text_of(value)
         if not is_sensitive(path):
-            if path.endswith((".name", ".namespace", ".image")):
-                self._public.update((text, *re.split(r"\W", text)))
+            if path.endswith(_NAMES):
+                self.public.update((text, *re.split(r"\W", text)))
             return
         self._values.add(text)
-        is_ordinary = _WORD.fullmatch(text) and not ("Secret." in path or _CREDENTIAL.search(name))
-        if not is_ordinary and not path.endswith("-configuration"):  # that is a copy of the object
-            for spelling in _spellings(text, is_encoded="Secret.data." in path):
-                for form in (spelling, spelling.replace("\\", "")):
-                    if len(form) >= _LENGTH_MIN:
-                        self._names.setdefault(form[:_LENGTH_MIN], {}).setdefault(form, name)
+        is_word = _WORD.fullmatch(text) and not ("Secret." in path or _CREDENTIAL.search(name))
+        if not is_word and not path.endswith("-configuration"):  # that is a copy of the object
+            for part in dict.fromkeys((*_parts(text), *_parts(_plain(text, path)))):
+                self.hide(part, name)
 
     def mask(self, text: str) -> str:
         """Return a text in which each known value is replaced by its name."""
         text = _QUOTED_PATCH.sub(rf"\1{REDACTED}", text)
-        if not self._values:
-            return text
-        text = _QUOTED_VALUE.sub(self._quoted_value, text)
-        # Each further quoting only adds backslashes, so a search without them finds any depth.
-        # The second search is for values that are too short without their own backslashes.
-        for ignored in ("\\", "") if "\\" in text else ("",):
-            parts = _MASKED.split(text)
-            parts[::2] = ["".join(self._pieces(part, ignored)) for part in parts[::2]]
-            text = "".join(parts)
-        return text
-
-    def _pieces(self, text: str, ignored: str) -> Iterator[str]:
-        """Yield the parts of a text between known values, and what replaces these."""
-        done, bare = 0, text.replace(ignored, "")
-        places = [0, *(end for end, letter in enumerate(text, 1) if letter != ignored)]
-        for index, start in enumerate(places):
-            names = self._names.get(bare[index : index + _LENGTH_MIN])
-            if names and start >= done:
-                matches = (spelling for spelling in names if bare.startswith(spelling, index))
-                longest = max(matches, key=len, default="")
-                end = places[index + len(longest)]
-                if longest and not self._is_public(text, start, end):
-                    yield from (text[done:start], f"<redacted {names[longest]}>")
-                    done = end
-        yield text[done:]
-
-    def _is_public(self, text: str, start: int, end: int) -> bool:
-        """Return whether a value in a text is a name, or only a part of a name or of a number."""
-        value = text[start:end]
-        before = text[max(0, start - _NAME_MAX) : start]
-        before = before[len(before.rstrip(_IN_NAMES)) :]
-        after = text[end : end + _NAME_MAX]
-        after = after[: len(after) - len(after.lstrip(_IN_NAMES))]
-        if not value.strip(f"{digits}.") and (before[-1:].isdigit() or after[:1].isdigit()):
-            return True
-        return not self._public.isdisjoint((value, before + value + after))
+        if self._values:
+            text = _QUOTED_VALUE.sub(self._quoted_value, text)
+        return super().mask(text)
 
     def _quoted_value(self, match: re.Match[str]) -> str:
         with suppress(ValueError):
@@ -223,24 +232,21 @@ class Redactor:
         return match[0]
 
 
-def _spellings(value: str, *, is_encoded: bool) -> Iterator[str]:
-    """Yield a value and its parts as programs print them: plain, encoded and escaped."""
-    texts = [value]
-    if is_encoded:
+def _text_of(value: Any) -> str:
+    return value.decode(errors="replace") if isinstance(value, bytes) else str(value)
+
+
+def _plain(text: str, path: str) -> str:
+    """Return a value of an object without the base64 that the data of Secrets have."""
+    if "Secret.data." in path:
         with suppress(ValueError):
-            texts.append(b64decode(value).decode())
-    for text in texts:
-        parts = [text, *map(str.strip, text.splitlines())]
-        if len(text) <= _COMPOUND_MAX:
-            parts += filterfalse(_WORD.fullmatch, re.findall(r"\w+", text))
-            parts += _URL_PASSWORD.findall(text)
-        for part in dict.fromkeys(part for part in parts if len(part) >= _LENGTH_MIN):
-            data = part.encode(errors="replace")
-            yield from (part, repr(part)[1:-1], json.dumps(part)[1:-1], quote(data, safe=""))
-            yield from (repr(data)[2:-1], json_text(part)[1:-1], b64encode(data).decode())
-            yield json_text(json.dumps(part)[1:-1])[1:-1]  # quoted by Python, and then by Go
-            # Inside of a longer text in base64, such as USER:PASSWORD, only whole groups recur.
-            for offset in range(3):
-                groups = data[offset : len(data) - (len(data) - offset) % 3]
-                if len(groups) >= _LENGTH_MIN:
-                    yield b64encode(groups).decode()
+            return b64decode(text).decode()
+    return text
+
+
+def _parts(text: str) -> Iterator[str]:
+    """Yield a value, and the parts of it that programs print alone."""
+    yield from (text, *map(str.strip, text.splitlines()))
+    if len(text) <= _COMPOUND_MAX:
+        yield from filterfalse(_WORD.fullmatch, re.findall(r"\w+", text))
+        yield from passwords_in(text)

@@ -9,6 +9,7 @@ into `_PACKAGES`.
 """
 
 import ast
+import os
 from collections.abc import Generator, Mapping
 from contextlib import contextmanager
 from importlib import import_module, resources
@@ -18,6 +19,8 @@ import click
 
 from kactors import __version__
 from kactors.cli.common.output import echo
+from kactors.console.redaction.known import KNOWN
+from kactors.console.redaction.passwords import joined
 from kactors.console.terminal_text import printable
 from kactors.errors import KactorsError
 from kactors.evidence.supervision_log import quiet_supervisors
@@ -117,6 +120,8 @@ class LazyGroup(click.Group):
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run the chosen command, and turn interrupts and expected errors into exit statuses."""
+        KNOWN.add_variables(os.environ)
+        KNOWN.add_text(joined(ctx.args))
         # Tests crash actors on purpose, and the log of their restarts would bury the result.
         with inconclusive_if_interrupted(), quiet_supervisors():
             try:

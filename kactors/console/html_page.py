@@ -9,6 +9,7 @@ Source: Okabe and Ito, "Color Universal Design", 2008.
 from html import escape
 from typing import Final
 
+from kactors.console.redaction.documents import redact_markup
 from kactors.console.terminal_text import printable
 
 BASE_STYLE: Final = """:root { color-scheme: light dark;
@@ -38,7 +39,7 @@ def html_page(title: str, body: str, style: str = BASE_STYLE) -> str:
 
     Args:
         title: plain text.
-        body: markup, in which the caller has escaped all text.
+        body: markup, in which the caller has escaped all text; it is redacted here.
         style: the whole stylesheet, which begins with `BASE_STYLE`.
     """
     return f"""<!doctype html>
@@ -46,6 +47,6 @@ def html_page(title: str, body: str, style: str = BASE_STYLE) -> str:
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>{escape(printable(title))}</title>
 <style>{style}</style></head><body>
-{body}
+{redact_markup(body)}
 </body></html>
 """

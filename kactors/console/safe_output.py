@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import IO, Any, BinaryIO, Final, NamedTuple, TextIO
 
 from kactors.console.git_ignore import ignore_file
-from kactors.console.terminal_text import printable, say
+from kactors.console.redaction.documents import redact_document
+from kactors.console.terminal_text import say, without_controls
 from kactors.system import platforms
 
 #: The permissions of a file that only its owner may read. Git is told to ignore such a file.
@@ -278,17 +279,20 @@ def unwritten_results() -> Iterator[Mapping[str, str]]:
 
 
 def write_text(text: str, file: IO[str] | None) -> None:
-    """Write the complete contents of an option's file; do nothing for None.
+    """Write the complete contents of an option's file, redacted; do nothing for None.
 
     Long commands may call this for every partial result: each replaces the one before.
     """
+    if file is None:
+        return
+    text = redact_document(text)
     if isinstance(file, OutputFile):
         file.is_written = True
         with reports_unwritten(file.name):
             replace_file(Path(file.name), text)
             _unwritten.pop(file.name, None)  # only a partial result was lost
-    elif file is not None:
-        file.write(printable(text) if is_stdout(file) else text)
+    else:
+        file.write(without_controls(text) if is_stdout(file) else text)
 
 
 def write_json(value: Any, file: IO[str] | None) -> None:

@@ -1,10 +1,12 @@
-"""Text that is safe in a terminal: it cannot control the screen, or be mistaken by a shell."""
+"""Text that is safe in a terminal: it has no secret, and cannot control the screen or a shell."""
 
 import re
 import shlex
 import sys
 from pathlib import Path
 from typing import Final
+
+from kactors.console.redaction.known import redact
 
 #: Control characters other than newline and tab, marks that reverse the direction of text, and
 #: the surrogates that undecodable bytes become.
@@ -13,13 +15,18 @@ _COLOUR: Final = re.compile("\x1b\\[[0-9;]*m")
 
 
 def printable(text: str) -> str:
+    """Return a text for a terminal or a report: without secrets, and without control characters."""
+    return without_controls(redact(_COLOUR.sub("", text)))
+
+
+def without_controls(text: str) -> str:
     r"""Return the output of a program in a form that a terminal only displays.
 
     Colour codes are dropped, because many programs write them into their logs. Any other control
     character is shown as an escape.
 
     Example:
-        >>> print(printable("\x1b[31mred\x1b[0m \x1b[2Jcleared\r\n"), end="")
+        >>> print(without_controls("\x1b[31mred\x1b[0m \x1b[2Jcleared\r\n"), end="")
         red \x1b[2Jcleared
     """
     plain = _COLOUR.sub("", text).replace("\r\n", "\n")

@@ -28,7 +28,8 @@ class Rule:
         if notice.code == _UNUSED and notice.fields["value"] == self.value:
             # That id quotes this value, so `*port*` would hide that it matches nothing else.
             return fnmatchcase(notice.code, self.value)
-        return self.value == notice.code or fnmatchcase(notice.id, self.value)
+        ids = (notice.id, notice.plain_id)
+        return self.value == notice.code or any(fnmatchcase(one, self.value) for one in ids)
 
 
 @classes.frozen

@@ -17,6 +17,8 @@ from functools import partial
 from hashlib import sha256
 from typing import Any, Final, Self
 
+from kactors.console.redaction.known import redact
+
 #: An id has only characters that need no quotes in a shell. Colons separate its parts.
 _NOT_ALLOWED_IN_ID: Final = re.compile(r"[^A-Za-z0-9_./@=+-]+")
 _ID_PART_LENGTH_MAX: Final = 60
@@ -64,8 +66,16 @@ class Notice(str):
 
     @property
     def id(self) -> str:
-        """The name of the cause for ``--accept``: the code and the values of the fields."""
-        parts = [_id_part(value) for value in self.fields.values()]
+        """The name of the cause for ``--accept``: the code and the redacted fields."""
+        return self._id_of(map(redact, self.fields.values()))
+
+    @property
+    def plain_id(self) -> str:
+        """The id without redaction, which stays the same when one of its words becomes a secret."""
+        return self._id_of(self.fields.values())
+
+    def _id_of(self, values: Iterable[str]) -> str:
+        parts = [_id_part(value) for value in values]
         # Empty parts at the end are left out, but one stays: `--accept CODE` without a colon would
         # accept every cause with this code, and not only this one.
         while len(parts) > 1 and not parts[-1]:

@@ -33,6 +33,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.console.plain_text import file_and_line
+from kactors.console.redaction.known import KNOWN
 from kactors.forks.stack_probe import OnUnfinished, StackProbe
 from kactors.interpreter.preloading import preload
 from kactors.system import platforms
@@ -238,23 +239,32 @@ def end_with_parent(pipe: int, *, group: bool = False) -> None:
 def send(pipe: Connection, function: Callable[[], Iterable[Any]]) -> None:
     """Send each result that a function yields, or the exception that ends it, to `receive`.
 
-    Each message is a pair of a result and an exception, of which at most one is not None.
+    Each message has a result and an exception, of which at most one is not None, and the secrets
+    that this process has learned, because the receiver prints the result.
     """
+    # All of them: a waiting copy has learned some before the receiver got in touch with it.
+    known = 0
+
+    def send_one(result: Any, problem: Exception | None = None) -> None:
+        nonlocal known
+        secrets, known = KNOWN.since(known), len(KNOWN)
+        pipe.send_bytes(_Pickler.dumps((result, problem, secrets)))
+
     with pipe:
         try:
             for result in function():
-                pipe.send_bytes(_Pickler.dumps((result, None)))
+                send_one(result)
         except Exception as problem:  # noqa: BLE001 - raised again by the receiving process
             problem.add_note("in a worker:\n" + traceback.format_exc())
             # If kactors has wrapped an error of the user's code, the cause has the better lines.
             lines = users_lines(problem.__cause__) if problem.__cause__ else []
             vars(problem)[_LINES] = lines or users_lines(problem)
-            pipe.send_bytes(_Pickler.dumps((None, problem)))
+            send_one(None, problem)
         except SystemExit as problem:
             # The exit status alone would not tell the user which line has ended the process.
             if lines := users_lines(problem):
                 why = f"called sys.exit({problem.code!r}) in {file_and_line(*lines[-1])}"
-                pipe.send_bytes(_Pickler.dumps((Death(why), None)))
+                send_one(Death(why))
             raise
 
 
@@ -281,7 +291,8 @@ def receive(pipe: Connection) -> Any:
         data = pipe.recv_bytes()
     except EOFError, OSError:
         raise PipeClosed from None
-    result, problem = _Pickler.loads(data)
+    result, problem, secrets = _Pickler.loads(data)
+    KNOWN.update(secrets)
     if problem is not None:
         raise problem
     return result

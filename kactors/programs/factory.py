@@ -11,6 +11,8 @@ import os
 from collections.abc import Mapping, Sequence
 from functools import partial
 
+from kactors.console.redaction.known import KNOWN
+from kactors.console.redaction.passwords import joined
 from kactors.programs import patches
 from kactors.programs.command import (
     CommandLine,
@@ -102,8 +104,12 @@ def make_program(
         raise ProgramError(f"{host.name} is a live host: start the program as a process of its own")
     name = name or name_of(program)
     environment = strings_of(environment, name)
+    KNOWN.add_variables(environment)
+    KNOWN.keep(host.name)
     if isinstance(program, Sequence):
+        KNOWN.add_text(program if isinstance(program, str) else joined(program))
         line = read_command(program, environment, directory)
+        KNOWN.add_variables(line.assigned)
         for warning in line.warnings(name):
             files_of(host).report(warning)
         as_executable = partial(_make_executable, host, name, line, environment, restart_after)

@@ -19,6 +19,7 @@ import pytest
 
 from kactors.console.search_options import RUNNING_TEST, SETTINGS
 from kactors.pytest_plugin.interrupts import INTERRUPTS, Interrupts
+from kactors.pytest_plugin.redacted_reports import RedactedReports
 from kactors.pytest_plugin.search_settings import SearchSettings, add_search_options
 from kactors.pytest_plugin.unused_options import UNUSED_OPTIONS, UnusedOptions
 from kactors.pytest_plugin.verdicts import VERDICTS, Verdicts
@@ -91,6 +92,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.stash[VERDICTS], config.stash[INTERRUPTS] = Verdicts(config), Interrupts(config)
     config.pluginmanager.register(config.stash[VERDICTS])
     config.pluginmanager.register(config.stash[INTERRUPTS])
+    config.pluginmanager.register(RedactedReports(config))
     config.stash[UNUSED_OPTIONS] = UnusedOptions(config)
     config.pluginmanager.register(config.stash[UNUSED_OPTIONS])
     if folder := config.option.basetemp:  # simulated hosts recognize only the default one

@@ -44,7 +44,7 @@ from kactors.resilience.inputs.reading import UNREAD
 from kactors.resilience.inputs.release import Release
 from kactors.resilience.inputs.resource_table import Table
 from kactors.resilience.inputs.sync_rules import deployer_of
-from kactors.resilience.report.masking import learn, mask_finding, mask_trial, masked_errors
+from kactors.resilience.report.masking import mask_finding, mask_trial, masked_errors
 from kactors.resilience.report.result import Result
 from kactors.resilience.runs.assumptions import Assumptions
 from kactors.resilience.runs.boots import Boots
@@ -162,7 +162,7 @@ class Check:
         # The namespace is in each patch, and is no secret even if no object names it.
         redactor = Redactor({"namespace": self.namespace})
         for version in (objects, self.lifecycle.previous or (), *self.lifecycle.upgrades.values()):
-            learn(redactor, version)
+            redactor.add(list(version))
         return redactor
 
     def _with_deployer(self, objects: Sequence[Object]) -> "Check":
@@ -276,7 +276,7 @@ class Check:
             is_first_trial = False
             # The search for values renders the chart again, which may generate new passwords.
             if self.chart and self.chart.found:
-                learn(redactor, self.chart.source.objects)
+                redactor.add(list(self.chart.source.objects))
             trial = run_trial(
                 version,
                 event_kinds,

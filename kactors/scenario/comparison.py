@@ -15,9 +15,10 @@ import attrs
 from kactors.api.errors import UnknownKind
 from kactors.api.meta import is_being_deleted, name_of, namespace_of, owner_of_controller, uid_of
 from kactors.api.objects import Object, field
-from kactors.api.redaction import REDACTED, is_sensitive
+from kactors.api.redaction import is_sensitive
 from kactors.api.registry import REGISTRY
 from kactors.client.events import SPAM_BURST, WARNING
+from kactors.console.redaction.passwords import REDACTED
 from kactors.scenario.clients import HISTORY_NAME
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.oracle import Oracle, Scene

@@ -18,8 +18,8 @@ from typing import Any, Final
 
 from kactors.api.meta import annotations_of
 from kactors.api.objects import Object
-from kactors.api.redaction import REDACTED
 from kactors.api.releases import DEFAULT_RELEASE
+from kactors.console.redaction.passwords import REDACTED
 from kactors.interpreter import classes
 from kactors.scenario.errors import InvalidScenario, ScenarioError
 from kactors.wire.documents import MalformedDocument, decoded

@@ -19,7 +19,7 @@ import attrs
 import kactors.scenario
 from kactors.cluster.custom_components import CustomProgram
 from kactors.cluster.topology import Topology
-from kactors.console.terminal_text import printable
+from kactors.console.terminal_text import printable, without_controls
 from kactors.interpreter.exports import exported_names
 from kactors.scenario.build import build_id
 from kactors.scenario.errors import InvalidScenario
@@ -138,7 +138,7 @@ def _yaml_replay(
     digest = images_digest(scenario) if scenario.images else ""
     replay = Replay(seed, build_id(), digest, reference or loaded.reference)
     original = loaded.original or str(original_path(loaded.path))
-    comments = f"{_comment(why)}{ORIGINAL}{printable(original)}\n"
+    comments = f"{_comment(why)}{ORIGINAL}{without_controls(original)}\n"
     try:
         return comments + document_text(ScenarioDocument(scenario, loaded.about, replay))
     except NoYamlForm:

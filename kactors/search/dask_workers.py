@@ -21,6 +21,7 @@ lazy from multiprocessing import current_process
 
 import attrs
 
+from kactors.console.redaction.known import KNOWN, Secret
 from kactors.errors import KactorsError
 from kactors.search.job_files import split_selector, yaml_files_of
 from kactors.search.user_code import Reference
@@ -120,9 +121,10 @@ class DaskWorkers:
                 problem = future.exception() if future.status == "error" else None
                 if problem is None:
                     try:
-                        outcomes = future.result()
+                        outcomes, secrets = future.result()
                     except (CancelledError, OSError) as cause:
                         raise lost from cause
+                    KNOWN.update(secrets)
                     yield first, size, outcomes
                 elif isinstance(problem, import_module("distributed").KilledWorker):
                     yield first, size, "was lost with several workers, one after the other"
@@ -282,11 +284,10 @@ def _work(
     size: int,
     preload: tuple[str, ...],
     files: _Files,
-) -> list[Any]:
-    """Execute one series of jobs on a worker."""
+) -> tuple[list[Any], list[Secret]]:
+    """Execute one series of jobs on a worker; return the results, and the secrets in them."""
     current_process().daemon = False  # or it may have no processes of its own
     with TemporaryDirectory() as folder:
         here = _with_copies(arguments, files.write_below(Path(folder, _MIRROR)))
-        return sorted(
-            run_series(function, [(here, size)], 1, preload), key=lambda done: done.number
-        )
+        results = run_series(function, [(here, size)], 1, preload)
+        return sorted(results, key=lambda done: done.number), KNOWN.since(0)

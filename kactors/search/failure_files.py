@@ -9,6 +9,8 @@ from typing import Final
 import attrs
 
 from kactors.console.git_ignore import ignore_folder, make_ignored_folder
+from kactors.console.redaction.files import replace_replay, replace_report
+from kactors.console.redaction.known import redact
 from kactors.console.safe_output import PRIVATE, note_private, replace_file, report_unwritten
 from kactors.evidence.notice import short_digest
 from kactors.interpreter import classes
@@ -23,11 +25,12 @@ _OWN_ENTRY: Final = re.compile(
     r"\w+_\d+_\w+\.(yaml|py|html)|\w+_\d+(_\w+)?\.json|raft-failure-\w+\.(html|txt)"
     r"|runs|__pycache__"
 )
+_REPLAY_SUFFIXES: Final = (".json", ".py", ".yaml")
 
 
 def file_name(scenario: str, seed: int | str, signature: str) -> str:
     """Return the name of a failure's files, without a suffix."""
-    slug = slug_of(signature.lower())
+    slug = slug_of(redact(signature).lower())
     if len(slug) > _LONGEST:  # a signature names the checker first, and the symptom last
         first_words = slug[: _LONGEST // 2 + 1].rsplit("_", 1)[0]
         last_words = slug[-_LONGEST // 2 - 1 :].split("_", 1)[-1]
@@ -128,7 +131,12 @@ class FailureFiles:
         path = self.folder / name
         try:
             self._make_folder()
-            replace_file(path, text, PRIVATE if private else None)
+            if private:
+                replace_file(path, text, PRIVATE)
+            elif path.suffix in _REPLAY_SUFFIXES:
+                replace_replay(path, text)
+            else:
+                replace_report(path, text)
         except OSError as problem:
             if not self._reported:
                 report_unwritten(path, problem)

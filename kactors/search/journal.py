@@ -16,6 +16,7 @@ import cattrs
 from cattrs.errors import BaseValidationError
 
 from kactors.console.plain_text import listed
+from kactors.console.redaction.documents import redact_data
 from kactors.console.safe_output import append_line, reports_unwritten
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
@@ -119,13 +120,14 @@ class Journal[T]:
         digests = self._digests.of_all(inputs)
         state = _digest_of(digests)
         values = _plain(result)
+        is_private = private or bool(values.get("source"))
+        values = values if is_private else redact_data(values)
         record = {"of": self._key_of(arguments), "number": number, **values, "state": state}
         if state not in self._states:
             record["inputs"] = self._states[state] = digests
         if self._is_writable:
             self._is_writable = False
             with reports_unwritten(self.path):
-                is_private = private or bool(values.get("source"))
                 append_line(self.path, json.dumps(record), private=is_private)
                 self._is_writable = True
 

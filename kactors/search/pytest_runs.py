@@ -14,7 +14,7 @@ from xml.etree import ElementTree as ET
 import attrs
 
 from kactors.console.git_ignore import ignore_folder, make_ignored_folder
-from kactors.console.safe_output import replace_file
+from kactors.console.redaction.files import replace_replay, replace_report
 from kactors.console.terminal_text import shell_command
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
@@ -229,10 +229,10 @@ def save_files(folder: Path, test: str, replay: str, page: str) -> list[str]:
         if folder.name == DEFAULT_FOLDER:  # it is ours even if it exists
             ignore_folder(folder)
         if page:
-            replace_file(file := folder / f"{name}.html", page)
+            replace_report(file := folder / f"{name}.html", page)
             lines.append(f"Report: {file}")
         if replay:
-            replace_file(file := folder / f"{name}.json", replay)
+            replace_replay(file := folder / f"{name}.json", replay)
             lines.append(f"Replay: {shell_command('kactors', 'replay', file)}")
     except OSError as problem:
         reason = f"{problem.strerror}: {folder}"

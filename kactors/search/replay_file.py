@@ -10,7 +10,7 @@ The file is one JSON object. `source_text` writes these fields, and the source a
 * ``subject``: the kind of the subject, which selects the class of its source;
 * ``version``: the version of the format;
 * ``signature``: the text by which a replay recognizes that it has failed in the same way;
-* ``text``: the message of the failure;
+* ``text``: the message of the failure, which is redacted like the signature;
 * ``directory``: the working directory of the search, for the relative paths in the file.
 
 To replay a file, a command parses it with `SavedFailure.read`, picks the class for its kind, and
@@ -29,6 +29,7 @@ from typing import Any, ClassVar, Final, Self
 import attrs
 
 from kactors.console.html_page import html_page
+from kactors.console.redaction.known import redact
 from kactors.console.terminal_text import printable
 from kactors.errors import KactorsError
 from kactors.search.subject import Subject, violation_text
@@ -186,7 +187,8 @@ def source_text(source: SubjectSource, schedule: Any, signature: str, text: str)
     Raises:
         TypeError: the schedule cannot be written as JSON.
     """
-    fields = {"subject": source.kind, "version": VERSION, "signature": signature, "text": text}
+    fields: dict[str, Any] = {"subject": source.kind, "version": VERSION}
+    fields |= {"signature": redact(signature), "text": redact(text)}
     fields |= {"directory": str(Path.cwd()), **source.fields_of(schedule)}
     return json.dumps(fields, indent=2) + "\n"
 

@@ -5,6 +5,7 @@ from typing import Any
 
 import attrs
 
+from kactors.console.redaction.known import redact
 from kactors.evidence.notice import Notice
 from kactors.search.campaign import Campaign
 from kactors.search.overruns import in_time
@@ -115,7 +116,8 @@ def shrink_saved(
     _, outcome = run_alone(subject, schedule)
     if outcome.violation is None:
         return None
-    further = saved_signature if saved_signature in subject.further_violations(outcome) else ""
+    by_saved_text = {redact(one): one for one in subject.further_violations(outcome)}
+    further = by_saved_text.get(redact(saved_signature), "")
     signature, runs, best = further or str(subject.signature(outcome)), 1, outcome.schedule
 
     def as_smaller(smallest: Any) -> Smaller:

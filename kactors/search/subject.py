@@ -28,6 +28,7 @@ from typing import Any, Protocol, Self
 
 import attrs
 
+from kactors.console.redaction.known import redact
 from kactors.evidence.notice import Notice, as_finding, without_details
 from kactors.interpreter import classes
 from kactors.search.cpu_limit import EndlessLoop
@@ -153,7 +154,8 @@ class Subject[ScheduleT: Hashable, OutcomeT: SubjectOutcome](ABC):
 
     def has_failure(self, outcome: OutcomeT, saved: str) -> bool:
         """Return whether a run has the failure whose signature a replay file holds."""
-        return saved in {str(self.signature(outcome)), *self.further_violations(outcome)}
+        signatures = (str(self.signature(outcome)), *self.further_violations(outcome))
+        return redact(saved) in map(redact, signatures)
 
     def faults(self, schedule: ScheduleT) -> int:
         """Return the number of faults in a schedule."""

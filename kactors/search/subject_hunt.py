@@ -10,6 +10,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.console.plain_text import counted
+from kactors.console.redaction.known import redact
 from kactors.console.terminal_text import shell_command
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance, Rule
 from kactors.evidence.notice import Notice
@@ -223,7 +224,7 @@ class SubjectHunt:
         # Hunts with other options may have saved another failure of the same schedule.
         other = SavedFailure.read(self.files.folder / f"{name}.json")
         if key or (
-            other and other.fields.get("signature") != signature and not self._is_own(other)
+            other and other.fields.get("signature") != redact(signature) and not self._is_own(other)
         ):
             name = file_name(self._name(), _label(number), signature)
         earlier = self._saved.get(key)

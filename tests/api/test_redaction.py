@@ -10,7 +10,8 @@ from hypothesis import strategies as st
 
 from kactors.api.go_text import json_text
 from kactors.api.patch.three_way import with_last_applied
-from kactors.api.redaction import REDACTED, Redactor, is_sensitive, redacted
+from kactors.api.redaction import Redactor, is_sensitive, redacted
+from kactors.console.redaction.passwords import REDACTED
 
 MARK = "hunter2xyz"
 
@@ -150,7 +151,10 @@ def test_a_pod_with_a_known_spec_adds_its_name_and_one_with_another_spec_its_val
     twin = {**first, "metadata": {"name": "db-twin"}}
     other = pod(env=[{"name": "PASSWORD", "value": MARK}])
 
-    assert Redactor(first, twin, other).mask(f"db-twin {MARK}") == "db-twin <redacted PASSWORD>"
+    redactor = Redactor()
+    redactor.add([first, twin, other], is_input=False)
+
+    assert redactor.mask(f"db-twin {MARK}") == "db-twin <redacted PASSWORD>"
 
 
 @pytest.mark.parametrize("password", ['ab"cd-e', "ab\\cd-e", "é&b'c\"d", "ab\ncd-e"])

@@ -1,4 +1,4 @@
-"""No command shows the data of Secrets or the values of variables, whatever its result is."""
+"""No command shows a password from manifests, whatever its result is."""
 
 import json
 import shlex
@@ -12,7 +12,8 @@ from click.testing import CliRunner
 from kactors.cli.main import main
 from kactors.console.safe_output import PRIVATE
 from kactors.forks.forked_process import in_copy
-from tests.cli.commands import COMMANDS, output_words
+from tests.cli.commands import output_words
+from tests.cli.passwords import found_in, planted
 from tests.resilience.small_cluster import small_cluster
 from tests.seeds import usually
 
@@ -20,17 +21,27 @@ pytestmark = pytest.mark.slow
 
 pytest_plugins = "pytester"
 
-MARK = "hunter2xyz"
-ENCODED = b64encode(MARK.encode()).decode()
-#: The value in base64 at each of the three offsets that it can have within a longer text.
-SPELLINGS = [MARK, *(b64encode((" " * n + MARK).encode()).decode()[4:-4] for n in range(3))]
+MARK = planted("mistake")
+ENCODED = b64encode(planted("data").encode()).decode()
+#: The passwords that a container prints without anything that would give them away.
+PRINTED = ("data", "stringData", "variable", "url", "option", "args", "header", "configMap")
+PROBE = [
+    "sh",
+    "-c",
+    f"psql postgres://shop:{planted('probeUrl')}@db/shop && redis-cli -a {planted('probe')} ping",
+]
 
 MANIFESTS = f"""
 apiVersion: v1
 kind: Secret
 metadata: {{name: login}}
 data: {{password: {ENCODED}}}
-stringData: {{token: {MARK}-token}}
+stringData: {{token: {MARK}-token, other: {planted("stringData")}}}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {{name: settings}}
+data: {{redis.conf: "requirepass {planted("configMap")}"}}
 ---
 apiVersion: v1
 kind: Service
@@ -50,13 +61,21 @@ spec:
       containers:
       - name: web
         image: web:1
+        command: [mysql, "--url=mysql://shop:{planted("url")}@db", --password, {planted("option")}]
+        args: [-p{planted("args")}]
+        livenessProbe: {{exec: {{command: {json.dumps(PROBE)}}}, periodSeconds: 5}}
+        readinessProbe:
+          httpGet: {{port: 80, httpHeaders: [{{name: X-Tenant, value: {planted("header")}}}]}}
         env:
         - {{name: DSN, value: "db://shop:{MARK}@db"}}
+        - {{name: SETTING, value: {planted("variable")}}}
 """
 PRINTING = f"""
 apiVersion: v1
 kind: Pod
-metadata: {{name: printer, annotations: {{behaviour.kactors.dev/log: uses {MARK}}}}}
+metadata:
+  name: printer
+  annotations: {{behaviour.kactors.dev/log: uses {MARK} {" ".join(map(planted, PRINTED))}}}
 spec: {{containers: [{{name: printer, image: "printer:1"}}]}}
 """
 SCENARIO = f"""
@@ -66,14 +85,17 @@ topology: {{masters: 1, nodes: 1, dnsReplicas: 0, detail: fast}}
 workload: [web.yaml, printing.yaml]
 chaos: 3s
 script:
-  - apply: {{apiVersion: v1, kind: Secret, metadata: {{name: b}}, stringData: {{a: {MARK}}}}}
+  - apply:
+      {{apiVersion: v1, kind: Secret, metadata: {{name: b}}, stringData: {{a: {planted("step")}}}}}
     at: 1s
   - {{exec: web, command: env, at: 1s}}
+  - {{exec: web, command: "env PGPASSWORD={planted("exec")} true", at: 1s}}
   - patch:  # the explanation of the old pod's end names the change
       name: web
       patch:
         spec:
-          template: {{spec: {{containers: [{{name: web, env: [{{name: A, value: {MARK}}}]}}]}}}}
+          template:
+            spec: {{containers: [{{name: web, env: [{{name: A, value: {planted("patch")}}}]}}]}}
     at: 1s
   - patch: {{name: login, kind: secrets, patch: {{data: {{password: {ENCODED}}}}}}}
     at: 1s
@@ -96,12 +118,12 @@ status: {{allocatable: {{cpu: 4, memory: 9Gi, pods: 9}}}}
 apiVersion: v1
 kind: Pod
 metadata: {{name: web}}
-spec: {{containers: [{{name: a, image: a, env: [{{name: A, value: {MARK}}}]}}]}}
+spec: {{containers: [{{name: a, image: a, env: [{{name: A, value: {planted("dump")}}}]}}]}}
 ---
 """
 #: Mistakes at or beside the values, for the reader, the decoder and the validation.
 MISTAKES = {
-    "unclosed": (f"{MARK}-token}}", f'"{MARK}-token}}'),
+    "unclosed": (f"{MARK}-token", f'"{MARK}-token'),
     "alias": (f"{MARK}-token", f"*{MARK}"),
     "tag": (f"{MARK}-token", f"!{MARK} ["),
     "type": (f"{MARK}-token", f"!!int {MARK}"),
@@ -128,6 +150,7 @@ COMMAND_LINES = [
     "run holds.yaml",
     "run web.yaml --event rollout --max-outage any --max-lost 100%",
     "run web.yaml --event node-loss",
+    "run web.yaml --event rollout --assume start=40s",  # the fix repeats the liveness probe
     "shrink fails.yaml --runs 1",
     "verify holds.yaml",
     "whatif dump.yaml --add web.yaml",
@@ -138,11 +161,6 @@ PRIVATE_FILES = {
     "run fails.yaml --reference": ["replays/*.yaml"],
     "run web.yaml --event node-loss": ["patches/manifests.yaml", "write-events-objects.yaml"],
 }
-#: Commands that read no manifests, and those for a live cluster, whose tests are in their folder.
-OTHERS = (
-    "apply", "certs", "check", "corpus", "delete", "etcd", "etcdctl", "get", "join", "kubeconfig",
-    "maelstrom", "mutants", "play", "raft", "store", "up",
-)  # fmt: skip
 
 
 @pytest.fixture(autouse=True)
@@ -176,23 +194,14 @@ def leaks(line: str) -> tuple[int, list[str]]:
         is_private = file.stat().st_mode & 0o777 == PRIVATE
         if not (is_private and f"out/{file.parts[1]}" in "".join(notes(output))):
             texts[str(file)] = file.read_text()
-    return status, [place for place, text in texts.items() if has_value(text)]
+    return status, [
+        f"{found} in {place}" for place, text in texts.items() for found in found_in(text)
+    ]
 
 
 def notes(output: str) -> list[str]:
     """Return the notes about private files."""
     return [line for line in output.splitlines() if "may contain Secrets" in line]
-
-
-def has_value(text: str) -> bool:
-    """Return whether a text has the marked value, plain or in base64."""
-    return any(spelling in text for spelling in SPELLINGS)
-
-
-def test_each_command_is_tried_or_reads_no_manifests() -> None:
-    tried = {line.split()[0] for line in COMMAND_LINES}
-
-    assert {name.split()[0] for name in COMMANDS} == tried | set(OTHERS)
 
 
 @pytest.mark.usefixtures("jobs_here", "verified_here", "young_garbage_only")
@@ -207,7 +216,9 @@ def test_only_the_private_files_of_a_result_have_the_value(line: str) -> None:
     assert status == 1 or "fails" not in line
     for pattern in PRIVATE_FILES.get(line, ()):
         (file,) = Path("out").glob(pattern)
-        assert has_value(file.read_text())  # `leaks` has checked its permissions and the note
+        assert found_in(file.read_text())  # `leaks` has checked its permissions and the note
+    if "start=40s" in line:
+        assert "redis-cli -a <redacted" in Path("out/markdown").read_text()
     if line == "run holds.yaml":
         (log,) = Path().glob("out/logs/default_printer*")
         assert "uses <redacted " in log.read_text()
@@ -274,4 +285,4 @@ def test_pytest_shows_no_value_of_a_refused_manifest(pytester, monkeypatch) -> N
     result = pytester.runpytest_inprocess("-p", "kactors.pytest_plugin")
 
     assert "env[0].name: Required value" in str(result.stdout)
-    assert not has_value(str(result.stdout))
+    assert not found_in(str(result.stdout))

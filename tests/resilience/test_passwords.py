@@ -10,7 +10,6 @@ from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
 from kactors.resilience.fixes.value_search import ValueSearch
 from kactors.resilience.inputs.lifecycle import Lifecycle
-from kactors.resilience.report.masking import learn
 from kactors.resilience.runs.events import Event
 from kactors.resilience.runs.impact import Impact, Second, WaitReason
 from kactors.resilience.runs.trial import Trial
@@ -215,6 +214,6 @@ def test_any_header_of_a_probe_may_be_a_credential_except_for_the_usual_ones():
     headers = [{"name": name, "value": value} for name, value in values.items()]
     web = Web()
     web.container["livenessProbe"] = {"httpGet": {"httpHeaders": headers}}
-    learn(redactor := Redactor(), web.objects)
+    redactor = Redactor(*web.objects)
     shown = redactor.mask(" ".join(values.values()))
     assert shown == "<redacted Cookie> <redacted X-Signature> text/plain"

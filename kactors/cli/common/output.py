@@ -16,7 +16,7 @@ lazy from rich.text import Text
 
 from kactors.console.git_ignore import make_ignored_folder
 from kactors.console.safe_output import OutputFile, is_stdout, report_unwritten, warn_unwritten
-from kactors.console.terminal_text import printable
+from kactors.console.terminal_text import printable, without_controls
 lazy from kactors.evidence.verdict import Judgement
 
 
@@ -73,8 +73,8 @@ def echo(text: object = "", *, err: bool = False) -> None:
 
 
 def echo_data(text: str, *, nl: bool = True) -> None:
-    """Print stored data: unchanged for a program that reads it, and like `echo` for a terminal."""
-    click.echo(printable(text) if sys.stdout.isatty() else text, nl=nl)
+    """Print the stored data that the user has asked for; only a terminal gets escapes."""
+    click.echo(without_controls(text) if sys.stdout.isatty() else text, nl=nl)
 
 
 def echo_table(table: object) -> None:

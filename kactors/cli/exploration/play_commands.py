@@ -9,7 +9,7 @@ lazy from functools import partial
 import click
 
 from kactors.cli.common.options import DURATION, data_option, namespace_option
-from kactors.cli.common.output import echo
+from kactors.cli.common.output import echo, echo_data
 from kactors.console.safe_output import PRIVATE, note_private, replace_file, report_unwritten
 from kactors.console.terminal_text import shell_command
 from kactors.play.status_text import change_line, clock_of, incident_lines, line_of, speed_of
@@ -231,7 +231,7 @@ def page(data: Path) -> None:
     try:
         directory.settings()
         with client_name(directory.pki, None) as host:
-            run(partial(serve_page, directory, host, lambda address: echo(f"page: {address}")))
+            run(partial(serve_page, directory, host, lambda address: echo_data(f"page: {address}")))
     except (KactorsError, OSError) as problem:
         raise click.ClickException(str(problem)) from problem
     except KeyboardInterrupt:

@@ -12,7 +12,8 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.objects import Object
-from kactors.api.redaction import REDACTED, redacted
+from kactors.api.redaction import redacted
+from kactors.console.redaction.passwords import REDACTED
 
 #: Finds markers, also in the data of Secrets.
 MARKER: Final = re.compile(r"probe\d{4}")

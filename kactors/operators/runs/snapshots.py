@@ -10,9 +10,10 @@ import attrs
 
 from kactors.api.meta import annotations_of, is_being_deleted, labels_of, owner_of_controller
 from kactors.api.objects import Object, field
-from kactors.api.redaction import REDACTED, is_sensitive
+from kactors.api.redaction import is_sensitive
 from kactors.api.registry import REGISTRY
 from kactors.cluster.dns import is_of_dns
+from kactors.console.redaction.passwords import REDACTED
 from kactors.operators.inputs.field_values import MARKER
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.runner.convergence import unsettled

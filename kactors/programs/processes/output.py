@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from typing import Any, Final
 
+from kactors.console.redaction.known import redact_if_shown
 from kactors.programs.current import current
 from kactors.programs.files.open_files import ending
 
@@ -100,9 +101,10 @@ class _Copier(nullcontext[Any]):
             return len(text)  # a killed process would not have come so far
         # Other programs could run while a real thread writes, or a stream that is no file waits.
         is_alone = current.thread is not None and isinstance(self.target, io.TextIOWrapper)
-        count = self._write_to_file(text) if is_alone else self.target.write(text)
+        shown = redact_if_shown(text, self.target)
+        count = self._write_to_file(shown) if is_alone else self.target.write(shown)
         self.kept.append(text)
-        return count
+        return count if shown is text else len(text)
 
     def _write_to_file(self, text: str) -> Any:
         """Install the file while it is written to, or blockbuster would take that for blocking."""

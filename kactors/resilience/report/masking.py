@@ -6,19 +6,18 @@ need their values in order to be applied, so reports get them from `Result.shown
 """
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
 import attrs
 
-from kactors.api.objects import Object
 from kactors.api.redaction import Redactor
+from kactors.console.redaction.documents import redact_data
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.runs.impact import Impact
 from kactors.resilience.runs.trial import Trial
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.manifest_files import leaves_of
 
 #: Variables often repeat these fields, and most fixes would be useless without them.
 _PUBLIC: Final = frozenset(
@@ -32,21 +31,7 @@ _PUBLIC: Final = frozenset(
         "topologyKey",
     }
 )
-#: Any other header may carry a credential, whatever its name is.
-_PUBLIC_HEADER: Final = re.compile(r"(?i)host|user-agent|content-type|accept.*")
 _WORD: Final = re.compile(r"(\w+)")
-
-
-def learn(redactor: Redactor, objects: Iterable[Object]) -> None:
-    """Let a redactor know the values in objects, and the credentials in the headers of probes."""
-    for obj in objects:
-        redactor.add(obj)
-        if obj["kind"] != "CustomResourceDefinition":
-            for path, header in leaves_of(obj):
-                if path[-2:-1] == ("httpHeaders",):
-                    name = header.get("name") if isinstance(header, dict) else path[-1]
-                    if not _PUBLIC_HEADER.fullmatch(str(name)):
-                        redactor.add({"env": [header]})
 
 
 @contextmanager
@@ -63,7 +48,7 @@ def mask_trial(redactor: Redactor, trial: Trial) -> None:
     """Mask what the cluster has said about the workloads."""
     # A variable may have the name of a pod or a zone as its value, which does not make it secret.
     zones = (node.zone for node in trial.installation.cluster.nodes)
-    redactor.add([{"name": name} for name in {*trial.names, *zones}])
+    redactor.add([{"name": name} for name in {*trial.names, *zones}], is_input=False)
 
     def masked(impact: Impact) -> Impact:
         explanation = impact.explanation.masked(redactor.mask)
@@ -95,6 +80,6 @@ def without_copies(redactor: Redactor, part: Any) -> Any:
     """Return a part of a fix without the copies of known values, such as those in a command."""
     if isinstance(part, dict):
         return {k: v if k in _PUBLIC else without_copies(redactor, v) for k, v in part.items()}
-    if isinstance(part, list):
+    if isinstance(part, list) and not all(isinstance(item, str) for item in part):
         return [without_copies(redactor, item) for item in part]
-    return redactor.mask(part) if isinstance(part, str) else part
+    return redact_data(part, redactor.mask)

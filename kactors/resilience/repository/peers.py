@@ -17,7 +17,7 @@ from kactors.resilience.inputs.program_settings import has_name
 from kactors.resilience.inputs.reading import Reading, is_application
 from kactors.resilience.inputs.release import Identity, Release
 from kactors.resilience.inputs.resource_table import read_table
-from kactors.resilience.report.masking import learn, masked_errors
+from kactors.resilience.report.masking import masked_errors
 from kactors.resilience.report.places import text_of
 from kactors.resilience.repository.application import Application, Deployed
 from kactors.resilience.repository.renderings import Renderings
@@ -110,8 +110,7 @@ class Peers:
                 self.dangling[one] = diagnoses
 
     def _release_of(self, reading: Reading) -> Release:
-        redactor = Redactor()
-        learn(redactor, reading.source.objects)
+        redactor = Redactor(*reading.source.objects)
         with masked_errors(redactor):
             return take_in(
                 reading.source.objects,

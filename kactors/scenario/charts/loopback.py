@@ -16,7 +16,7 @@ from tempfile import TemporaryFile
 from typing import Final
 
 from kactors.api.objects import Object
-from kactors.api.redaction import REDACTED
+from kactors.console.redaction.passwords import REDACTED
 from kactors.system.signals import uninterrupted
 from kactors.transport.http.messages import MalformedMessage, Request, head_of
 from kactors.transport.http.server import HttpLimits, RequestParser

@@ -14,7 +14,8 @@ from typing import Final, Literal, get_args
 
 import attrs
 
-from kactors.api.redaction import REDACTED, is_sensitive
+from kactors.api.redaction import is_sensitive
+from kactors.console.redaction.passwords import REDACTED
 from kactors.interpreter import classes
 from kactors.scenario.runner.end_state import EndState, Facts
 

@@ -170,6 +170,7 @@ class RunEnvironment:
         self.records = self._make_records()
         self.redactor = self.records.redactor
         self.redactor.add([program.pod for program in scenario.programs])
+        self.redactor.add([*scenario.setup, *scenario.workload])
         self.known = KnownObjects()
         truth.on_change.append(self.known.add)
         self.images = RunImages(scenario, cluster, self.known)

@@ -319,7 +319,7 @@ class Records:
         ):
             # The redactor learns nothing from rules, of which the default roles have hundreds.
             is_role = after.get("apiVersion") == "rbac.authorization.k8s.io/v1"
-            self.redactor.add({**after, "rules": None} if is_role else after)
+            self.redactor.add({**after, "rules": None} if is_role else after, is_input=False)
         if (
             before is not None
             and after is not None

@@ -13,6 +13,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
+from kactors.console.redaction.known import KNOWN
+from kactors.console.redaction.passwords import joined
 from kactors.console.safe_output import reports_unwritten
 from kactors.programs.native.compiler import NativeUnavailable
 from kactors.programs.native.container import ContainerOptions, ContainerProcess
@@ -69,6 +71,7 @@ class NodeProcess(ABC):
         self.on_line: Callable[[str], None] = lambda _line: None
         self._host = host
         self._command = tuple(command)
+        KNOWN.add_text(joined(command))
         self._folder = folder
         self._partial_line = bytearray()
         self._second = self._bytes = self._lines = 0

@@ -1,13 +1,11 @@
 """The result of ``kactors maelstrom``, as JSON and as text."""
 
-import sys
 from typing import Any, Final
 
 from kactors.evidence.verdict import Judgement
 from kactors.search.campaign import Campaign
 from kactors.search.subject_hunt import verdict_text
-from kactors.testing.maelstrom.process import end_of
-from kactors.testing.maelstrom.run import MaelstromOutcome
+from kactors.testing.maelstrom.run import MaelstromOutcome, logs_of
 from kactors.testing.maelstrom.settings import Settings
 
 #: How much of the end of a log is read for each line that is shown.
@@ -54,16 +52,6 @@ def as_text(outcome: MaelstromOutcome, count: int, judgement: Judgement) -> str:
     facts = ", ".join(f"{value:,} {name}" for name, value in outcome.facts.items())
     lines += ["", f"{facts}; {outcome.virtual_s:.0f} s of virtual time"]
     return "\n".join(lines)
-
-
-def logs_of(settings: Settings, size: int = sys.maxsize) -> dict[str, str]:
-    """Return what each node of a test has written to standard error, or its last bytes."""
-    files = {name: settings.folder / f"{name}.log" for name in settings.nodes}
-    return {
-        name: end_of(file, size)
-        for name, file in files.items()
-        if file.is_file()  # missing if another machine ran the test
-    }
 
 
 def log_lines(settings: Settings, count: int = 3) -> list[str]:

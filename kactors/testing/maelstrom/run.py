@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import sys
 from contextlib import suppress
 from functools import reduce
 from typing import Any, Final
@@ -16,6 +17,8 @@ import orjson
 
 from kactors.checking.events import Event, event_as_json
 from kactors.console.git_ignore import make_ignored_folder
+from kactors.console.redaction.documents import redact_data, redact_document
+from kactors.console.redaction.known import redact
 from kactors.console.safe_output import NewFile, replace_files, reports_unwritten
 from kactors.evidence.notice import Notice, without_details
 from kactors.evidence.verdict import Coverage, Evidence
@@ -32,6 +35,7 @@ from kactors.testing.evidence import (
 from kactors.testing.maelstrom.cluster import Cluster
 from kactors.testing.maelstrom.messages import json_text
 from kactors.testing.maelstrom.nemesis import least_nodes
+from kactors.testing.maelstrom.process import end_of
 from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory
 lazy from kactors.faults.injector import Counts
@@ -343,10 +347,20 @@ def save(outcome: MaelstromOutcome) -> None:
         _write_results(outcome)
 
 
+def logs_of(settings: Settings, size: int = sys.maxsize) -> dict[str, str]:
+    """Return what each node of a test has written to standard error, or its last bytes."""
+    files = {name: settings.folder / f"{name}.log" for name in settings.nodes}
+    return {
+        name: end_of(file, size)
+        for name, file in files.items()
+        if file.is_file()  # missing if another machine ran the test
+    }
+
+
 def _write_results(outcome: MaelstromOutcome) -> None:
     folder = outcome.settings.folder
     make_ignored_folder(folder)  # another machine may have run it
-    lines = [json_text(event_as_json(event)).encode() for event in outcome.events]
+    lines = [json_text(event_as_json(event)) for event in outcome.events]
     body = {
         "valid": not outcome.problems,
         "workload": outcome.settings.workload,
@@ -355,9 +369,14 @@ def _write_results(outcome: MaelstromOutcome) -> None:
         **outcome.facts,
     }
     files = [
-        NewFile(folder / "history.jsonl", b"\n".join(lines) + b"\n"),
-        NewFile(folder / "results.json", orjson.dumps(body, option=orjson.OPT_INDENT_2)),
+        NewFile(folder / "history.jsonl", redact_document("\n".join(lines) + "\n")),
+        NewFile(
+            folder / "results.json", orjson.dumps(redact_data(body), option=orjson.OPT_INDENT_2)
+        ),
     ]
+    for name, log in logs_of(outcome.settings).items():  # the nodes write them by themselves
+        if (shown := redact(log)) != log:
+            files.append(NewFile(folder / f"{name}.log", shown))
     faults = folder / "faults.yaml"
     replace_files([*files, NewFile(faults, to_yaml(outcome.plan))] if outcome.plan else files)
     if not outcome.plan:

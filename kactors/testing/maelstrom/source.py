@@ -14,8 +14,8 @@ from kactors.faults import Bounce, FaultPlan, Kill
 from kactors.faults.fault import Fault
 from kactors.faults.text import from_plain, to_plain
 from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource, relative_to_here
-from kactors.testing.maelstrom.report import as_text, log_lines, logs_of
-from kactors.testing.maelstrom.run import MaelstromOutcome, ProgramSubject
+from kactors.testing.maelstrom.report import as_text, log_lines
+from kactors.testing.maelstrom.run import MaelstromOutcome, ProgramSubject, logs_of
 from kactors.testing.maelstrom.settings import Settings
 from kactors.testing.maelstrom.workloads import WORKLOADS
 

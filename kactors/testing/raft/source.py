@@ -9,7 +9,7 @@ from typing import Any, Final, Self
 import attrs
 import cattrs
 
-from kactors.console.safe_output import replace_file
+from kactors.console.redaction.files import replace_report
 from kactors.evidence.notice import Notice
 from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
 from kactors.search.overruns import in_time
@@ -180,7 +180,7 @@ class RaftSource(SubjectSource):
         text = "\n".join(lines)
         if failure.page is not None:
             with suppress(OSError):  # the text is printed in any case
-                replace_file(failure.page.with_suffix(".txt"), f"{text}\n")
+                replace_report(failure.page.with_suffix(".txt"), f"{text}\n")
         return text
 
     def command_of(self, seed: int, number: int) -> str:

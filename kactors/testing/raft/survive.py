@@ -11,7 +11,7 @@ import attrs
 
 from kactors.checking.raft_violations import Violation
 from kactors.console.git_ignore import make_ignored_folder
-from kactors.console.safe_output import replace_file
+from kactors.console.redaction.files import replace_report
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
@@ -157,7 +157,7 @@ def explain(
     )
     try:
         make_ignored_folder(page.parent)
-        replace_file(page, drawing)
+        replace_report(page, drawing)
         drawn = f"The whole run is drawn in {page}"
     except OSError as problem:
         # The finding is worth more than its picture.

@@ -10,6 +10,8 @@ from collections.abc import Hashable, Iterable, Sequence
 from types import FrameType
 from typing import Final, NamedTuple
 
+from kactors.console.redaction.known import KNOWN, redact
+from kactors.console.redaction.logins import without_logins
 from kactors.faults.points import Operation, Points
 from kactors.faults.watcher import tag_of
 from kactors.interpreter.source_files import is_installed
@@ -24,6 +26,7 @@ lazy from kactors.programs.grpcio.descriptions import describe_packet
 #: The host on which the functions of a test run.
 CLIENT: Final = "client"
 _SUBJECT_LENGTH: Final = 48
+_DATA_LENGTH: Final = 256
 _TLS_RECORD: Final = re.compile(rb"[\x14-\x17]\x03[\x01-\x04]")
 #: The headers of HTTP say little, and may have credentials.
 _HTTP_LINE: Final = re.compile(rb"HTTP/1\.\d [^\r]*|[A-Z]+ \S+(?= HTTP/1)")
@@ -82,6 +85,7 @@ class Event(NamedTuple):
         lines, functions: those of its `Origin`; for a delivery, those of the sender.
         connection: the number of its TCP connection, or 0.
         request: for a server's answer and its delivery, the origin of the last request.
+        data: more of the data than the subject has, so that a password at its end is recognized.
     """
 
     at_ns: int
@@ -95,6 +99,7 @@ class Event(NamedTuple):
     functions: str = ""
     connection: int = 0
     request: Origin | None = None
+    data: str = ""
 
     @property
     def likeness(self) -> Hashable:
@@ -110,7 +115,9 @@ class Event(NamedTuple):
         if not self.kind:
             return self.subject
         verb, preposition = _VERBS[self.kind]
-        return " ".join(filter(None, (verb, self.subject, preposition, self.peer)))
+        # The search reads the subject, so that must not depend on which secrets are known by now.
+        subject = _quoted(redact(self.data)) if self.data else self.subject
+        return " ".join(filter(None, (verb, subject, preposition, self.peer)))
 
     @property
     def place(self) -> str:
@@ -155,7 +162,8 @@ class Timeline:
 
     def _add(self, operation: Operation) -> None:
         kind, host, peer, _, channel, endpoint = operation
-        subject, connection = _subject_of(operation), endpoint.connection if endpoint else 0
+        subject, data = _subject_of(operation)
+        connection = endpoint.connection if endpoint else 0
         if kind == "delivery":
             origin, request = self._sends.get((peer, host, connection, subject), (Origin(), None))
             self._requests[host, peer, connection] = origin
@@ -172,6 +180,7 @@ class Timeline:
                 functions=origin.functions,
                 connection=connection,
                 request=request,
+                data=data,
             )
         )
 
@@ -215,26 +224,34 @@ def _innermost(names: Iterable[str]) -> str:
     return ".".join([name for name in names if name.isidentifier()][-2:])
 
 
-def _subject_of(operation: Operation) -> str:
-    """Return a few words for the data, the message or the file of an operation."""
+def _subject_of(operation: Operation) -> tuple[str, str]:
+    """Return a few words for the data, the message or the file of an operation; and its text."""
     subject = operation.subject
     if isinstance(subject, str):
-        return subject or "a file"
+        return subject or "a file", ""
     if isinstance(subject, Envelope):
         kind = Kind(subject.kind).name.lower().replace("_", " ").replace("send", "message")
-        return f"the {kind} {tag_of(subject.payload)}".rstrip()
+        return f"the {kind} {tag_of(subject.payload)}".rstrip(), ""
     if not subject:
-        return ""
+        return "", ""
     if _TLS_RECORD.match(subject):
-        return "encrypted data"
+        return "encrypted data", ""
     if (call := _grpc_text(subject)) is not None:
-        return _quoted(call) if call else "control frames of HTTP/2"
+        return _beginning(call) if call else ("control frames of HTTP/2", "")
+    KNOWN.add_packet(subject)
+    subject = without_logins(subject)
     if sql := _SQL.match(subject):
-        return _quoted(_printable(sql[1] or sql[2]))
+        return _beginning(_printable(sql[1] or sql[2]))
     line = _HTTP_LINE.match(subject)
     if line is None and _HEADER.match(subject, 0, 4096):
-        return "headers"
-    return _quoted(_printable(line[0] if line else subject)) if subject.strip() else "whitespace"
+        return "headers", ""
+    if not subject.strip():
+        return "whitespace", ""
+    return _beginning(_printable(line[0] if line else subject))
+
+
+def _beginning(text: str) -> tuple[str, str]:
+    return _quoted(text), text[:_DATA_LENGTH]
 
 
 def _grpc_text(data: bytes) -> str | None:

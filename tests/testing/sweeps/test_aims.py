@@ -81,7 +81,7 @@ def test_a_token_gives_back_hosts_of_any_name(host, peer):
     ],
 )
 def test_data_are_shown_by_their_first_words(data, text):
-    assert _subject_of(Operation("send", "a", "b", data, "tcp")) == text
+    assert _subject_of(Operation("send", "a", "b", data, "tcp"))[0] == text
 
 
 def test_users_text_stays_text_in_a_report():
@@ -185,4 +185,4 @@ def test_points_are_alike_by_their_file_or_by_the_first_words_of_their_data(
 
 
 def test_data_of_the_greatest_length_are_shown_in_full():
-    assert _subject_of(Operation("send", "a", "b", b"x" * 48, "tcp")) == f"`{'x' * 48}`"
+    assert _subject_of(Operation("send", "a", "b", b"x" * 48, "tcp"))[0] == f"`{'x' * 48}`"

@@ -122,9 +122,9 @@ def test_packets_are_read_as_grpc_only_if_that_is_imported(call, text, monkeypat
     operation = Operation("send", "a", "b", b"data", "tcp")
 
     monkeypatch.setitem(sys.modules, "grpc", Mock())
-    assert _subject_of(operation) == text
+    assert _subject_of(operation)[0] == text
     monkeypatch.delitem(sys.modules, "grpc")
-    assert _subject_of(operation) == "`data`"
+    assert _subject_of(operation)[0] == "`data`"
 
 
 @pytest.mark.parametrize("has_patched", [False, True])

@@ -239,4 +239,4 @@ def test_the_place_of_an_answer_is_that_of_its_request(origin, place):
     ],
 )
 def test_packets_of_postgresql_are_shown_without_their_lengths(data, text):
-    assert _subject_of(Operation("send", "a", "b", data, "tcp")) == text
+    assert _subject_of(Operation("send", "a", "b", data, "tcp"))[0] == text

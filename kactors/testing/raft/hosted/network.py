@@ -18,6 +18,8 @@ from typing import Any, Final
 import attrs
 import msgpack
 
+from kactors.console.redaction.known import redact
+from kactors.console.redaction.logins import without_logins
 from kactors.programs.network.datagrams import Datagram, Datagrams
 from kactors.testing.raft.hosted.glue import Address
 from kactors.testing.raft.schedules.dice import mix
@@ -52,7 +54,7 @@ class Packet:
     label: str = ""
 
     def __str__(self) -> str:
-        return f"{self.label} {readable(self.data)}".strip()
+        return redact(f"{self.label} {readable(self.data)}".strip())  # before it is cut off
 
 
 def readable(data: bytes) -> str:
@@ -67,6 +69,7 @@ def readable(data: bytes) -> str:
         return f"{readable(head.splitlines()[0].replace(b'HTTP/1.', b'http'))} {readable(body)}"
     if (call := _grpc_text(data)) is not None:
         return call
+    data = without_logins(data)
     for length in _HEADERS:
         for decode in (json.loads, _pickled_values, partial(msgpack.unpackb, strict_map_key=False)):
             with suppress(Exception):

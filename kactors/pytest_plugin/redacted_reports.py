@@ -1,0 +1,36 @@
+"""Redacts pytest's reports, which have tracebacks, assertions and the output of programs."""
+
+import os
+import sys
+from typing import Any, Final
+
+import pytest
+
+lazy from kactors.console.redaction.documents import redact_data
+lazy from kactors.console.redaction.known import KNOWN
+
+#: Every simulation imports this. A project that only has kactors installed keeps its reports.
+_RUNTIME: Final = "kactors.runtime"
+_SHOWN: Final = ("longrepr", "sections", "user_properties")
+
+
+class RedactedReports:
+    """A pytest plugin that changes each report before the terminal, JUnit XML or xdist gets it."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        self._config = config
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        """Replace the secrets in a report."""
+        if _RUNTIME not in sys.modules or not any(getattr(report, name) for name in _SHOWN):
+            return
+        KNOWN.add_variables(os.environ)
+        config, hook = self._config, self._config.hook
+        fields: dict[str, Any] = hook.pytest_report_to_serializable(config=config, report=report)
+        shown = {name: redact_data(fields[name]) for name in _SHOWN}
+        changed = [name for name in _SHOWN if shown[name] != fields[name]]
+        if changed:
+            copy = hook.pytest_report_from_serializable(config=config, data=fields | shown)
+            for name in changed:
+                setattr(report, name, getattr(copy, name))
