@@ -44,6 +44,7 @@ CERTAIN = [
     "Authorization: Bearer {}",
     "Cookie: session={}",
     "AUTH {}",
+    "`AUTH shop {}`",
     "HELLO 3 AUTH default {}",
     "ALTER ROLE shop PASSWORD '{}'",
     "CREATE USER shop IDENTIFIED BY '{}'",
@@ -168,6 +169,13 @@ def test_an_id_has_no_password_and_is_the_same_for_any() -> None:
     (only,) = ids
     assert "redacted" in only
     assert redact(only) == only
+
+
+def test_a_quote_within_a_password_does_not_end_it() -> None:
+    text, shown = (json.dumps({"password": value}) for value in ('sword"fish', "<redacted>"))
+
+    assert redact(text) == shown
+    assert redact(json.dumps(text)) == json.dumps(shown)
 
 
 def test_documents_stay_well_formed() -> None:

@@ -48,6 +48,6 @@ def output_words(words: list[str], folder: str) -> list[str]:
     name = next(name for name in COMMANDS if words[: len(name.split())] == name.split())
     is_release = name == "run" and "--event" in words
     left_out = FOR_SCENARIOS if is_release else FOR_MANIFESTS if name == "run" else ()
-    left_out += ("--csv", "--pods-csv") * ("--cluster" in words)  # which only a trace has
+    left_out += () if {"--trace", "--generate"} & {*words} else ("--csv", "--pods-csv")
     options = [option for option in output_options(name) if option not in left_out]
     return [word for option in options for word in (option, f"{folder}/{option[2:]}")]

@@ -30,10 +30,15 @@ _BARE: Final = (
     rf"""((?:(?![;&,][\w.]+=|<redacted|\\+["'rn]|[,;.:)\]}}]+(?:[\s"'`]|$))"""
     rf"""[^\s"'`{WORD_BREAK}])+)"""
 )
-_QUOTED: Final = r"""(?:\\*"((?:[^"\\\n]|\\+[^"\\\n])*)\\*"|\\*'([^'\n]*?)\\*')"""
+#: A text in quotes, which have backslashes before them if the text around them is quoted too.
+_QUOTED: Final = (
+    r"""(?:"((?:[^"\\\n]|\\.)*+)"|\\+"((?:[^"\\\n]|\\+[^"\\\n]|\\{3}")*)\\+"|\\*'([^'\n]*?)\\*')"""
+)
 _VALUE: Final = rf"(?:(?<={WORD_BREAK})([^{WORD_BREAK}]+)|{_QUOTED}|{_BARE})"
 #: The arguments of a program up to one of its options.
 _ARGUMENTS: Final = r"\b(?:(?!&&|\|\||[;|] ).|\n\s*- ){1,400}?(?<![\w-])"
+#: The user or the mechanism before the password of a login.
+_USER: Final = rf"(?:(?:default|PLAIN|LOGIN){_GAP}|[a-z-]+ (?=[^\s`]+(?:[`\r\n]|$)))?+"
 _ASSIGNED: Final = rf"(?:{_QUOTE}\]?)?[ \t]*(?:=>|:=|[:=](?!=))[ \t]*b?(?=[\\\"'])"
 
 #: What stands for a password: a variable, a placeholder, the next option, or `REDACTED`.
@@ -72,7 +77,7 @@ class _Rule(NamedTuple):
 
 _RULES: Final = (
     _Rule("://", rf"://[^\s:/@\"'<{WORD_BREAK}]*:(?!\d+[/?,])([^\s/\"`{WORD_BREAK}]+)@"),
-    _Rule("://", r"://[^\s:/@\"'<]*:(?!\d+\b)([^\s@\"'`<,]+)@[\w.-]+", is_certain=False),
+    _Rule("://", r"://[^\s:/@\"'<]*:(?!\d+\b)([^\s@\"'`<,]{1,200})@[\w.-]+", is_certain=False),
     _Rule("://", r"https?://([\w-]{20,})@"),
     _Rule("@tcp( @unix(", r"\w:([^\s:\"'`]+)@(?:tcp|unix)\("),  # Go's driver for MySQL
     # Options, variables and settings.
@@ -131,7 +136,7 @@ _RULES: Final = (
         "auth",
         r"(?i:\$4\\+r\\+nAUTH)(?:\\+r\\+n\$\d+\\+r\\+n([^\\]+)){1,2}",
     ),
-    _Rule("auth", rf"(?<![\w-])AUTH{_GAP}(?:(?:default|PLAIN|LOGIN){_GAP})?+{_VALUE}"),
+    _Rule("auth", rf"(?<![\w-])AUTH{_GAP}{_USER}{_VALUE}"),
     _Rule("auth", rf"(?<![\w-])(?i:AUTH){_GAP}(?:[\w\"'-]+{_GAP})?{_VALUE}", is_certain=False),
     _Rule(
         "password identified", rf"(?i:\bPASSWORD|\bIDENTIFIED (?:WITH \w+ )?BY) +(?=\\*'){_QUOTED}"
