@@ -11,12 +11,11 @@ from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
 from typing import IO, Any, BinaryIO, Final, NamedTuple, TextIO
 
-from kactors.console.git_ignore import ignore_file
 from kactors.console.redaction.documents import redact_document
 from kactors.console.terminal_text import say, without_controls
 from kactors.system import platforms
 
-#: The permissions of a file that only its owner may read. Git is told to ignore such a file.
+#: The permissions of a file that only its owner may read.
 PRIVATE: Final = 0o600
 #: The name that Python gives standard output.
 STDOUT_NAME: Final = "<stdout>"
@@ -134,8 +133,6 @@ class StagedFile:
             may_overwrite: whether to write to the target itself if it cannot be renamed over,
                 which is neither atomic nor durable.
         """
-        if self._mode == PRIVATE:
-            ignore_file(self._target)
         try:
             self._path.replace(self._target)
         except OSError as problem:
@@ -157,8 +154,6 @@ def _overwrite(file: NewFile) -> None:
         with file.path.open("ab") as stream:
             file.write_to(stream)
         return
-    if file.mode == PRIVATE:
-        ignore_file(file.path)
     file.write_to(buffer := BytesIO())
     data = buffer.getvalue()
     descriptor = os.open(file.path, os.O_WRONLY | os.O_CREAT, file.mode or 0o666)
@@ -187,11 +182,9 @@ def append_line(path: Path, line: str, *, private: bool) -> None:
     """
     with path.open("a+b") as file:
         status = os.fstat(file.fileno())
-        if private and stat.S_ISREG(status.st_mode):
-            ignore_file(path)
-            if stat.S_IMODE(status.st_mode) != PRIVATE:
-                os.fchmod(file.fileno(), PRIVATE)
-                note_private(path)
+        if private and stat.S_ISREG(status.st_mode) and stat.S_IMODE(status.st_mode) != PRIVATE:
+            os.fchmod(file.fileno(), PRIVATE)
+            note_private(path)
         # A kill or a full disk may have cut off the last line.
         is_cut = status.st_size and os.pread(file.fileno(), 1, status.st_size - 1) != b"\n"
         file.write((f"\n{line}\n" if is_cut else f"{line}\n").encode())
@@ -199,10 +192,7 @@ def append_line(path: Path, line: str, *, private: bool) -> None:
 
 def note_private(files: object) -> None:
     """Tell the user why files were written with the permissions `PRIVATE`."""
-    say(
-        f"Note: {files} may contain Secrets, and can be read only by you, the owner. "
-        "Git adds such a file only with 'git add -f'."
-    )
+    say(f"Note: {files} may contain Secrets, and can be read only by you, the owner.")
 
 
 class OutputFile(StringIO):

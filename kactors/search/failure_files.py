@@ -8,7 +8,7 @@ from typing import Final
 
 import attrs
 
-from kactors.console.git_ignore import ignore_folder, make_ignored_folder
+from kactors.console.git_ignore import make_ignored_folder
 from kactors.console.redaction.files import replace_replay, replace_report
 from kactors.console.redaction.known import redact
 from kactors.console.safe_output import PRIVATE, note_private, replace_file, report_unwritten
@@ -18,13 +18,6 @@ from kactors.search.job_files import suffix_for
 lazy from kactors.search.run_summary import Run
 
 _LONGEST: Final = 60
-#: The folder for the files of failures, unless ``--replays`` names another.
-DEFAULT_FOLDER: Final = Path("replays")
-#: The entries that searches leave there; see `file_name`.
-_OWN_ENTRY: Final = re.compile(
-    r"\w+_\d+_\w+\.(yaml|py|html)|\w+_\d+(_\w+)?\.json|raft-failure-\w+\.(html|txt)"
-    r"|runs|__pycache__"
-)
 _REPLAY_SUFFIXES: Final = (".json", ".py", ".yaml")
 
 
@@ -151,8 +144,3 @@ class FailureFiles:
         if self._parent is not None:
             self._parent._make_folder()
         make_ignored_folder(self.folder)
-        if self.folder == DEFAULT_FOLDER:
-            # If it has only the files of earlier searches, it is ours, and they have Secrets, too.
-            names = [entry.name for entry in self.folder.iterdir()]
-            if names and all(map(_OWN_ENTRY.fullmatch, names)):
-                ignore_folder(self.folder)

@@ -13,7 +13,7 @@ from xml.etree import ElementTree as ET
 
 import attrs
 
-from kactors.console.git_ignore import ignore_folder, make_ignored_folder
+from kactors.console.git_ignore import make_ignored_folder
 from kactors.console.redaction.files import replace_replay, replace_report
 from kactors.console.terminal_text import shell_command
 from kactors.errors import KactorsError
@@ -25,8 +25,6 @@ from kactors.search.subject import Subject, items_of
 #: Set for a pytest whose files are temporary, so that the plugin does not mention them, and
 #: writes its whole verdicts to JUnit XML.
 TEMPORARY: Final = "KACTORS_TEMPORARY_REPLAYS"
-#: The folder for the files of failures, unless ``--kactors-replays`` names another.
-DEFAULT_FOLDER: Final = ".kactors"
 
 
 class PytestFails(KactorsError):
@@ -226,8 +224,6 @@ def save_files(folder: Path, test: str, replay: str, page: str) -> list[str]:
     lines = []
     try:
         make_ignored_folder(folder)
-        if folder.name == DEFAULT_FOLDER:  # it is ours even if it exists
-            ignore_folder(folder)
         if page:
             replace_report(file := folder / f"{name}.html", page)
             lines.append(f"Report: {file}")

@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, Self
 
-from kactors.console.git_ignore import IGNORE_FILE, ignore_file, make_ignored_folder
+from kactors.console.git_ignore import IGNORE_FILE, make_ignored_folder
 from kactors.interpreter import classes
 from kactors.runtime.errors import ClosedResourceError
 from kactors.runtime.functions import uninterruptible
@@ -56,9 +56,6 @@ class LiveDisk:
             sync_directory(path.parent)
         self._root = Path(root).resolve(strict=True)
         self._lock = _lock(self._root)
-        #: The entries of the root that Git has been told to ignore.
-        self._ignored: set[str] = set()
-        self._ignore(LOCK_NAME)
         seconds = LOOP_SECONDS if inline_sync is None else math.inf if inline_sync else 0.0
         self._sync_place = SyncExecutor(seconds)
         self._open: dict[LiveFile, None] = {}
@@ -88,7 +85,6 @@ class LiveDisk:
         flags = os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW
         if create:
             flags |= os.O_CREAT | os.O_EXCL
-        self._ignore(name)
         descriptor = await _in_thread(lambda: os.open(path, flags, 0o600))
         file = LiveFile(self, name, descriptor)
         self._open[file] = None
@@ -113,7 +109,6 @@ class LiveDisk:
     async def rename(self, old: str, new: str) -> None:
         """Rename the file ``old`` to ``new`` atomically, replacing an existing file."""
         source, target = self._path(check_path(old)), self._path(check_path(new))
-        self._ignore(new)
 
         def rename() -> None:
             if source.is_dir():
@@ -131,13 +126,6 @@ class LiveDisk:
         """Wait until creations, renames and deletions in a directory survive a crash."""
         path = self._path(check_directory(name))
         await _in_thread(lambda: sync_directory(path))
-
-    def _ignore(self, name: str) -> None:
-        """Keep a file out of Git even if the root is the user's, and does not ignore itself."""
-        entry = name.partition("/")[0]
-        if entry not in self._ignored:
-            self._ignored.add(entry)
-            ignore_file(self._root / entry)
 
     def _path(self, name: str) -> Path:
         """Return the real path of ``name``, unless symbolic links lead out of the root.

@@ -1,4 +1,4 @@
-"""``git add -A`` stages no file of kactors that may have a Secret, and all of the user's."""
+"""``git add -A`` stages nothing from a folder that kactors has created, and all from the user's."""
 
 import shutil
 import subprocess
@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from kactors.cli.main import main
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.console.git_ignore import make_ignored_folder
-from kactors.console.safe_output import PRIVATE, append_line, replace_file
+from kactors.console.safe_output import PRIVATE, replace_file
 from kactors.search.failure_files import FailureFiles
 from kactors.search.pytest_runs import save_files
 from kactors.storage.live_disk import LiveDisk
@@ -72,35 +72,26 @@ def test_a_new_folder_ignores_itself_and_not_its_parents():
     assert staged() == {"tests/test_mine.py"}
 
 
-@pytest.mark.parametrize("folder", [".", "tests", "replays"])
-def test_in_a_folder_of_the_user_only_the_replay_file_is_ignored(folder):
-    write(mine := str(Path(folder, "mine.yaml")))
+@pytest.mark.parametrize("folder", [".", "tests", "replays", ".kactors"])
+def test_what_is_saved_in_a_folder_of_the_user_is_staged(folder):
+    write(earlier := str(Path(folder, "shop_0_goal.py")))
 
     replay = FailureFiles(Path(folder)).write_source("shop", 1, "goal", "SEED = 1")
+    save_files(Path(folder), "test_cart", "{}", "")
 
-    assert staged() == {mine}
-    assert not Path(folder, ".gitignore").exists()
-    git("add", "-f", str(replay))
-    assert staged() == {mine, str(replay)}
+    assert staged() == {earlier, str(replay), str(Path(folder, "test_cart.json"))}
 
 
-def test_default_folders_with_only_earlier_failures_are_ignored_as_a_whole():
-    write("replays/shop_0_goal.yaml")
-    write("replays/shop_0_goal.html")
-    write(".kactors/test_shop.json")
+def test_a_private_file_leaves_the_repository_as_it_is():
+    def repository() -> dict[Path, bytes]:
+        return {path: path.read_bytes() for path in Path(".git").rglob("*") if path.is_file()}
 
-    FailureFiles(Path("replays")).write_source("shop", 1, "goal", "SEED = 1")
-    save_files(Path(".kactors"), "test_cart", "{}", "")
+    before = repository()
 
-    assert staged() == set()
+    replace_file(Path("outage.py"), "secret", PRIVATE)
 
-
-def test_the_rules_of_a_folder_are_never_replaced():
-    write(".kactors/.gitignore", "*.html\n")
-
-    save_files(Path(".kactors"), "test_cart", "{}", "<p>")
-
-    assert staged() == {".kactors/.gitignore", ".kactors/test_cart.json"}
+    assert repository() == before
+    assert staged() == {"outage.py"}
 
 
 def test_a_folder_that_is_created_for_its_subfolder_ignores_itself():
@@ -111,59 +102,30 @@ def test_a_folder_that_is_created_for_its_subfolder_ignores_itself():
     assert staged() == set()
 
 
-@pytest.mark.parametrize("name", ["a*", "[a]b", "a?", "a b ", "a\\b", "#a", "!a", "x\ny", "ä"])
-def test_a_private_file_is_ignored_once_and_by_its_exact_name(name):
-    write("ab")
-    write(f"deeper/{name}")
-    write(".git/info/exclude", "unfinished")
-
-    for _ in range(2):
-        replace_file(Path(name), "secret", PRIVATE)
-
-    assert staged() == {"ab", f"deeper/{name}"}
-    rules = Path(".git/info/exclude").read_text().splitlines()
-    assert (rules[0], len(rules)) == ("unfinished", 3)
-
-
-def test_a_journal_is_ignored_from_its_first_failure():
-    append_line(Path("passes"), "{}", private=False)
-    append_line(Path("fails"), "{}", private=True)
-
-    assert staged() == {"passes"}
-
-
-def test_a_private_file_is_ignored_in_a_linked_worktree(monkeypatch):
-    git("commit", "-q", "--allow-empty", "-m", "start")
-    git("worktree", "add", "-q", "other")
-    monkeypatch.chdir("other")
-
-    replace_file(Path("kubeconfig"), "token", PRIVATE)
-
-    assert staged() == set()
-
-
 @pytest.mark.live
-@pytest.mark.parametrize("root", ["new", "existing"])
-def test_the_data_of_a_disk_are_ignored_and_its_rules_are_not_listed(root):
-    write("existing/mine.txt")
-
+def test_the_data_of_a_disk_are_ignored_and_its_rules_are_not_listed():
     async def store() -> tuple[str, ...]:
-        with LiveDisk(root) as disk:
+        with LiveDisk("new") as disk:
             await disk.make_directory("wal")
             async with await disk.open("wal/1", create=True):
                 return await disk.list()
 
-    assert set(trio.run(store)) - {"mine.txt"} == {"wal"}
-    assert staged() == {"existing/mine.txt"}
+    assert trio.run(store) == ("wal",)
+    assert staged() == set()
 
 
 @pytest.mark.live
-@pytest.mark.parametrize("root", ["new", "existing"])
-def test_the_directory_of_a_live_cluster_is_ignored(root):
-    write("existing/mine.txt")
+@pytest.mark.parametrize(
+    ("root", "files"), [("new", ()), ("existing", ("cluster.json", "kubeconfig"))]
+)
+def test_the_folders_of_a_live_cluster_are_ignored(root, files):
+    Path("existing").mkdir()
     data = DataDirectory(Path(root))
 
     data.prepare(masters=1, nodes=0, knobs={}, now=datetime(2026, 1, 1, tzinfo=UTC))
-    write(f"{root}/logs/m1.log")
+    for folder in (data.containers_of("n1"), data.volumes, data.node("n1")):
+        write(f"{folder}/secret")
+    write(str(data.log_of("m1")))
+    LiveDisk(data.disk_of("m1")).close()
 
-    assert staged() == {"existing/mine.txt"}
+    assert staged() == {f"{root}/{name}" for name in files}

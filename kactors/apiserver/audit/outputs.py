@@ -20,7 +20,7 @@ from kactors.apiserver.audit.output_config import (
 from kactors.apiserver.audit.policy import LEVELS, REQUEST
 from kactors.apiserver.audit.webhook import AuditWebhook
 from kactors.client.rate_limiter import BucketRateLimiter
-from kactors.console.git_ignore import ignore_file, make_ignored_folder
+from kactors.console.git_ignore import make_ignored_folder
 from kactors.runtime import Event, WouldBlock, current_time, move_on_at, open_channel, sleep
 
 # Events that wait to be sent together.
@@ -303,8 +303,6 @@ class AuditLogFile:
         self._max_bytes = max_bytes
         self._backups = backups
         make_ignored_folder(path.parent)
-        for file in (path, *map(self._backup_path, range(1, backups + 1))):
-            ignore_file(file)  # events may contain whole Secrets
         self._file = self._open_file()
 
     def _open_file(self) -> int:

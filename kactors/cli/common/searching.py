@@ -44,7 +44,7 @@ from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.search.cpu_limit import EndlessLoop
 from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
-from kactors.search.failure_files import DEFAULT_FOLDER, FailureFiles
+from kactors.search.failure_files import FailureFiles
 from kactors.search.limits import TimeUp
 from kactors.search.overruns import cut_off_text, killed_if_stuck
 from kactors.search.runner import Runner
@@ -88,7 +88,7 @@ class Search:
     max_time: float | None = None
     faults: tuple[str, ...] = ()
     jobs: Workers = 1
-    replays: Path = DEFAULT_FOLDER
+    replays: Path = Path("replays")
     resume: Path | None = None
     json_file: IO[str] | None = None
     junit: IO[str] | None = None

@@ -34,7 +34,7 @@ from kactors.cluster.live.settings import (
     LiveSettings,
     free_endpoints,
 )
-from kactors.console.git_ignore import ignore_file, make_ignored_folder
+from kactors.console.git_ignore import make_ignored_folder
 from kactors.console.safe_output import replace_file
 from kactors.transport.ca import CA_CERTIFICATE
 lazy from kactors.apiserver.audit.policy import load_policy
@@ -45,11 +45,8 @@ lazy from kactors.cluster.plan import Blueprint
 #: The host that the supervisor plays when it looks after the cluster.
 SUPERVISOR: Final = "supervisor"
 _MODE: Final = 0o600
-#: The files and folders of the directory.
-_ENTRIES: Final = (
-    "cluster.json", "kubeconfig", "pki", "hosts", "logs", "containers", "volumes", "nodes",
-    "images", "later-join",
-)  # fmt: skip
+#: The folders that processes fill later. Those of keys and disks are created by their writers.
+_FOLDERS: Final = ("logs", "containers", "volumes", "nodes")
 
 
 def _absolute_path(path: Path | str) -> Path:
@@ -216,7 +213,6 @@ class DataDirectory:
         if images is not None:
             complete = attrs.evolve(complete, images=images)
         complete = self._with_audit(complete, audit_policy_file, audit_log_path)
-        self._make()
         if not self._settings_path.exists():
             self._check(complete)
         if complete != settings or not self._settings_path.exists():
@@ -226,14 +222,10 @@ class DataDirectory:
 
     def write_settings(self, settings: LiveSettings) -> None:
         """Save settings for later starts."""
-        self._make()
-        replace_file(self._settings_path, settings.to_json(), mode=_MODE)
-
-    def _make(self) -> None:
-        """Create the directory. In one that exists, Git ignores only what the cluster writes."""
         make_ignored_folder(self.root)
-        for name in _ENTRIES:
-            ignore_file(self.root / name)
+        for name in _FOLDERS:  # the root may be the user's, and then does not ignore itself
+            make_ignored_folder(self.root / name)
+        replace_file(self._settings_path, settings.to_json(), mode=_MODE)
 
     def add_nodes(self, count: int, address: str) -> tuple[str, ...]:
         """Add nodes on another machine; return their names.
@@ -326,6 +318,6 @@ class DataDirectory:
 
     def _new_settings(self, **wanted: Any) -> LiveSettings:
         settings = LiveSettings(**wanted)
-        self._make()
+        make_ignored_folder(self.root)
         endpoints = free_endpoints(len(settings.hosts), str(self.root.resolve()))
         return attrs.evolve(settings, endpoints=dict(zip(settings.hosts, endpoints, strict=True)))

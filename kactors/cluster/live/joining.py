@@ -33,6 +33,7 @@ from kactors.cluster.live.data_directory import DataDirectory
 from kactors.cluster.live.errors import DataDirectoryBroken, LiveClusterError
 from kactors.cluster.live.identities import https_context
 from kactors.cluster.live.settings import LiveSettings
+from kactors.console.git_ignore import make_ignored_folder
 from kactors.console.safe_output import replace_file
 from kactors.errors import KactorsError
 from kactors.transport.ca import CA_CERTIFICATE, Authority, private_key_pem
@@ -251,7 +252,7 @@ async def join(
             f"cannot connect to the cluster at {host}:{port}: {problem}; check that `kactors up` "
             "runs there with --address, and that no firewall blocks this port"
         ) from problem
-    data.pki.mkdir(parents=True, exist_ok=True)
+    make_ignored_folder(data.pki)
     replace_file(data.pki / CA_CERTIFICATE, authority, mode=0o644)
     for name, key in keys.items():
         replace_file(data.pki / f"{name}.crt", signed["certificates"][name], mode=0o644)

@@ -16,7 +16,7 @@ from kactors.evidence.notice import Notice, short_digest
 from kactors.evidence.verdict import Coverage, Evidence, Judgement, accept_line, judge
 from kactors.runtime.frames import is_users
 from kactors.search.display import Display, ScriptDisplay
-from kactors.search.pytest_runs import DEFAULT_FOLDER, Token, TokenSource, save_files
+from kactors.search.pytest_runs import Token, TokenSource, save_files
 from kactors.search.replay_file import source_text
 from kactors.testing.sweeps.calls import origin_of
 from kactors.testing.sweeps.causes import Causes
@@ -86,7 +86,7 @@ class Caller:
     max_time_s: float | None = None
     faults: tuple[str, ...] = ()
     jobs: int | None = None
-    replays: Path = Path(DEFAULT_FOLDER)
+    replays: Path = Path(".kactors")
     timing: TimingName | None = None
     is_simulated: bool = False
     replay: str | None = None
