@@ -19,6 +19,7 @@ import click
 
 from kactors import __version__
 from kactors.cli.common.output import echo
+from kactors.cli.common.unwritten import replace_closed_stdout, unwritten_results_fail
 from kactors.console.redaction.known import KNOWN
 from kactors.console.redaction.passwords import joined
 from kactors.console.terminal_text import printable
@@ -117,6 +118,12 @@ class LazyGroup(click.Group):
             command = getattr(import_module(module), name)
         assert isinstance(command, click.Command), f"{reference} is not a command"
         return framed(command)  # adds the rules for files and errors that all commands share
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Parse the options before the command, which print the help and the version."""
+        replace_closed_stdout()
+        with unwritten_results_fail():
+            return super().parse_args(ctx, args)
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run the chosen command, and turn interrupts and expected errors into exit statuses."""

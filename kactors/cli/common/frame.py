@@ -27,16 +27,9 @@ import click
 
 from kactors.cli.common.output import OutputPath, prints_text, warn_of_mixed_results
 from kactors.cli.common.protected_inputs import refuse_replaced_inputs
-from kactors.cli.common.standard_output import replace_closed_stdout, stdout_errors_reported
-from kactors.console.safe_output import (
-    HeldOutput,
-    is_baseline,
-    is_stdout,
-    is_stream,
-    unwritten_results,
-)
+from kactors.cli.common.unwritten import replace_closed_stdout, status_of, unwritten_results_fail
+from kactors.console.safe_output import HeldOutput, is_baseline, is_stdout, is_stream
 from kactors.console.terminal_text import printable, say
-from kactors.evidence.verdict import EXIT_STATUS
 from kactors.interpreter.source_files import is_foreign
 from kactors.search.error_locations import users_line, with_callers
 lazy from kactors.cli.common.searching import end_without_result
@@ -80,8 +73,7 @@ class _Context(click.Context):
         refuse_replaced_inputs(self)
         warn_of_mixed_results(self)  # as in ``--json - --junit -``
         with ExitStack() as stack:
-            stack.enter_context(_unwritten_results_are_errors())
-            stack.enter_context(stdout_errors_reported())
+            stack.enter_context(unwritten_results_fail())
             self._hold_results_for_pipes(kwargs, stack)
             if is_baseline(kwargs.get("json_file"), kwargs.get("baseline")):
                 held = HeldOutput(kwargs["json_file"])
@@ -119,31 +111,14 @@ def with_verdict(function: Callable[..., Any]) -> Callable[..., Any]:
 def framed(command: click.Command) -> click.Command:
     """Put a command and its subcommands into the frame."""
     replace_closed_stdout()  # before the options are parsed, which may refer to it
-    command.context_class = _Context
+    if command.context_class is not _Context:
+        command.context_class = _Context
+        # ``--help`` prints while the options are parsed, and the command is then never invoked.
+        vars(command)["parse_args"] = unwritten_results_fail()(command.parse_args)
     if isinstance(command, click.Group):
         for subcommand in command.commands.values():
             framed(subcommand)
     return command
-
-
-def _status_of(ending: click.exceptions.Exit | SystemExit) -> object:
-    """Return the exit status with which an exception ends the command."""
-    return (ending.code or 0) if isinstance(ending, SystemExit) else ending.exit_code
-
-
-@contextmanager
-def _unwritten_results_are_errors() -> Iterator[None]:
-    """End with the status 2 if a result is missing, or CI would go on with an earlier file."""
-    with unwritten_results() as unwritten:
-        try:
-            yield
-        except (click.exceptions.Exit, SystemExit) as ending:
-            # A violation is the more important news, and an error has a status of its own.
-            has_failed = _status_of(ending) not in (0, EXIT_STATUS["inconclusive"])
-            if has_failed or not unwritten:
-                raise
-        if unwritten:
-            raise click.exceptions.Exit(click.UsageError.exit_code)
 
 
 @contextmanager
@@ -154,7 +129,7 @@ def _renewed_only_by_a_pass(baseline: HeldOutput) -> Iterator[None]:
         yield
         has_passed = True
     except (click.exceptions.Exit, SystemExit) as ending:
-        has_passed = _status_of(ending) == 0
+        has_passed = status_of(ending) == 0
         raise
     finally:
         if has_passed:

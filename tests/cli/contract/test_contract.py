@@ -192,6 +192,22 @@ def test_a_full_or_closed_standard_output_is_an_error(tmp_path, redirection, opt
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    "line",
+    ["--help > /dev/full", "--version > /dev/full", "play save --help > /dev/full", "--help >&-"],
+)
+def test_help_that_cannot_be_printed_is_an_error_of_one_line(line):
+    if "full" in line and not Path("/dev/full").exists():
+        pytest.skip("needs /dev/full")
+    shell = f"{shlex.quote(sys.executable)} -m kactors {line}"
+
+    done = subprocess.run(["sh", "-c", shell], capture_output=True, text=True, check=False)
+
+    assert done.returncode == 2
+    assert re.fullmatch(r"Error: cannot write to standard output: .*\n", done.stderr)
+
+
+@pytest.mark.slow
 @columns("fails")
 def test_a_failure_can_be_replayed_and_accepted(tmp_path, column):
     """Its id survives moved lines, another folder, and another spelling of the code.

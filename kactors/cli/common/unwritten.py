@@ -1,4 +1,4 @@
-"""Treats a full or closed standard output like any other result that cannot be written."""
+"""Ends a command with an error if a result cannot be written, to a file or standard output."""
 
 import os
 import sys
@@ -6,7 +6,31 @@ from collections.abc import Buffer, Iterator
 from contextlib import contextmanager, suppress
 from io import FileIO, TextIOWrapper
 
-from kactors.console.safe_output import STDOUT_NAME, report_unwritten
+import click
+
+from kactors.console.safe_output import STDOUT_NAME, report_unwritten, unwritten_results
+from kactors.evidence.verdict import EXIT_STATUS
+
+
+def status_of(ending: click.exceptions.Exit | SystemExit) -> object:
+    """Return the exit status with which an exception ends the command."""
+    return (ending.code or 0) if isinstance(ending, SystemExit) else ending.exit_code
+
+
+@contextmanager
+def unwritten_results_fail() -> Iterator[None]:
+    """End with the status 2 if a result is missing, or CI would go on with an earlier file."""
+    with unwritten_results() as unwritten:
+        try:
+            with _stdout_errors_reported():
+                yield
+        except (click.exceptions.Exit, SystemExit) as ending:
+            # A violation is the more important news, and an error has a status of its own.
+            has_failed = status_of(ending) not in (0, EXIT_STATUS["inconclusive"])
+            if has_failed or not unwritten:
+                raise
+        if unwritten:
+            raise click.exceptions.Exit(click.UsageError.exit_code)
 
 
 def replace_closed_stdout() -> None:
@@ -23,7 +47,7 @@ def replace_closed_stdout() -> None:
 
 
 @contextmanager
-def stdout_errors_reported() -> Iterator[None]:
+def _stdout_errors_reported() -> Iterator[None]:
     """Report a failed write to standard output, and let the command go on to its other results."""
     stream = sys.stdout
     buffer = getattr(stream, "buffer", None)
