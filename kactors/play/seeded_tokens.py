@@ -8,13 +8,20 @@ to be valid in the replay, whose key follows from the seed.
 import binascii
 import re
 from base64 import b64decode, b64encode
+from io import BytesIO
 from typing import Final
 
 from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.apiserver.errors import TokenRefused
 
-#: Text in base64 that is long enough for a token, as in the data of a Secret.
-_BASE64: Final = re.compile(rb"[A-Za-z0-9+/]{200,}={0,2}")
+#: The end of a line, as it is in protobuf and in a string of JSON.
+_LINE_BREAK: Final = rb"\n|\\n"
+#: Text in base64 that is long enough for a token, as in the data of a Secret. It has one line, or
+#: is wrapped as by the command ``base64``. The letter of an escape sequence is not its beginning.
+_BASE64: Final = re.compile(
+    rb"(?<!\\)(?:%(digit)b{200,}|(?:%(digit)b{64,76}(?:%(break)b)){2,}%(digit)b*)={0,2}"
+    % {b"digit": rb"[A-Za-z0-9+/]", b"break": _LINE_BREAK}
+)
 #: The rest of a token after its header: the claims, and a signature by Ed25519.
 _CLAIMS_AND_SIGNATURE: Final = rb"[\w-]+\.[\w-]{86}"
 
@@ -32,12 +39,18 @@ def with_seeded_tokens(data: bytes, secret: TokenAuthority, seeded: TokenAuthori
             return found[0]
 
     def replace_encoded(found: re.Match[bytes]) -> bytes:
+        parts = re.split(b"(%b)" % _LINE_BREAK, found[0])
+        lines = parts[::2]
         try:
-            decoded = b64decode(found[0])
+            decoded = b64decode(b"".join(lines))
         except binascii.Error:
             return found[0]
         replaced = with_seeded_tokens(decoded, secret, seeded)
-        return found[0] if replaced == decoded else b64encode(replaced)
+        if replaced == decoded:
+            return found[0]
+        encoded = BytesIO(b64encode(replaced))
+        parts[::2] = [encoded.read(len(line)) for line in lines]
+        return b"".join(parts)
 
     token = re.escape(secret.prefix.encode()) + _CLAIMS_AND_SIGNATURE
     return _BASE64.sub(replace_encoded, re.sub(token, replace_plain, data))

@@ -3,7 +3,7 @@
 import json
 import shlex
 import subprocess
-from base64 import b64decode, b64encode
+from base64 import b64decode, b64encode, encodebytes
 from pathlib import Path
 
 import pytest
@@ -104,6 +104,19 @@ def test_only_the_secret_tokens_are_replaced(layers: int) -> None:
         for _ in range(layers):
             data = b'{"data": "%b"}' % b64encode(data)
         return data
+
+    replaced = with_seeded_tokens(body(secret.for_user(admin_user())), secret, SEEDED)
+
+    assert replaced == body(SEEDED_TOKEN)
+
+
+@pytest.mark.parametrize("encode", [b64encode, encodebytes], ids=["one line", "wrapped"])
+@pytest.mark.parametrize("quote", [str, json.dumps], ids=["protobuf", "json"])
+def test_a_token_in_base64_is_replaced_among_other_lines(encode, quote) -> None:
+    secret = TokenAuthority.generate()
+
+    def body(token: str) -> bytes:
+        return quote(f"first\n{encode(token.encode()).decode()}\nlast").encode()
 
     replaced = with_seeded_tokens(body(secret.for_user(admin_user())), secret, SEEDED)
 
