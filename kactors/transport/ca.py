@@ -93,7 +93,11 @@ def set_key_apart(directory: Path) -> bool:
             f"because the authority's key is {apart}"
         )
     make_ignored_folder(apart.parent, _KEY_DIRECTORY_MODE)
-    beside.rename(apart)
+    if beside.is_symlink():  # a relative link would lead nowhere from its new folder
+        apart.symlink_to(beside.resolve())
+        beside.unlink()
+    else:
+        beside.rename(apart)
     return True
 
 

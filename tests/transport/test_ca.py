@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from kactors.transport.ca import Authority, Credentials
+from kactors.transport.ca import Authority, Credentials, key_file, set_key_apart
 from kactors.transport.errors import CertificateFileError, CertificateMismatchError, TlsError
 from kactors.transport.tls import load_tls
 from tests.transport.test_tls import shake_hands
@@ -246,3 +246,14 @@ def test_issuing_keeps_the_other_authorities_that_hosts_trust(tmp_path: Path) ->
     Authority.load(tmp_path).issue("a", now=NOW).save(tmp_path)
 
     assert (tmp_path / "ca.crt").read_bytes() == bundle
+
+
+def test_a_key_behind_a_relative_link_is_still_found_when_it_is_set_apart(tmp_path):
+    (tmp_path / "vault.key").write_text("key")
+    (tmp_path / "certs").mkdir()
+    (tmp_path / "certs/ca.key").symlink_to("../vault.key")
+
+    assert set_key_apart(tmp_path / "certs")
+
+    assert key_file(tmp_path / "certs").read_text() == "key"
+    assert not (tmp_path / "certs/ca.key").exists()

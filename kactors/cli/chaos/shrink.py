@@ -104,7 +104,7 @@ def shrink(
 
     Exit status:
       0  the run does not fail, so there is nothing to shrink
-      1  the run fails, and the smallest version of it was written
+      1  the run fails; its smallest version is written to --out
       2  usage error, or an invalid file
       3  interrupted before the first run had ended
     """
