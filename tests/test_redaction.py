@@ -18,6 +18,8 @@ from kactors.console.redaction.logins import logins_in, without_logins
 from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import in_copy
 
+pytest_plugins = "pytester"
+
 MARK = "Zx81-plum-Qv27"
 #: These syntaxes have no other use, so that they give away even a plain word.
 CERTAIN = [
@@ -44,6 +46,13 @@ CERTAIN = [
     "Authorization: Bearer {}",
     "Cookie: session={}",
     "AUTH {}",
+    "redis-cli -h cache auth {}",
+    "user default on >{} ~*",
+    "jdbc:oracle:thin:shop/{}@db",
+    "<password>{}</password>",
+    "- name: DB_PASSWORD\n  value: {}",
+    "{{'name': 'DB_PASSWORD', 'value': '{}'}}",
+    "get(url, auth=('shop', '{}'))",
     "`AUTH shop {}`",
     "HELLO 3 AUTH default {}",
     "ALTER ROLE shop PASSWORD '{}'",
@@ -53,10 +62,19 @@ CERTAIN = [
     "-----BEGIN EC PRIVATE KEY-----\n{}\n-----END EC PRIVATE KEY-----",
 ]
 LIKELY = ["X-Api-Key: {}", "password: {}", "app --token {}", "AUTH shop {}", "/a?access_token={}"]
+LIKELY += ["nats://{}@nats", "SECRET_KEY_BASE={}", "MASTER_KEY={}", '"auth" "{}"']
 ORDINARY = [
     "mkdir -p data && ls -a shop",
     "redis-cli ping && ls -a shop",
     "mysql -p shop",
+    "psql --no-password shop",
+    "pytest tests/mongo/test_shop.py -p plugin",
+    """kubectl patch statefulset mongo -p '[{"op": "remove"}]'""",
+    "kactors run chart --set auth.existingSecret=db-x7f2k --secret k8s/secret.yaml",
+    "kactors run auth deploy/a1b.yaml",
+    "auth 99.95% auth digest 9f86d081884c7d65 default/auth: web-7d9f8c6b5-x2x4z",
+    '{"default/auth": "1 of 3 pods (33%)"}',
+    "docker://nginx:1.25@sha256:9f86d081",
     "docker run --user 1000:1000 -p 80:80 web",
     "http://web:8080/users/ann@example.org",
     "--password is required, and --password-file /run/secret is missing",
@@ -132,8 +150,9 @@ def test_the_password_of_a_login_is_known_afterwards(packet: bytes) -> None:
 def test_other_packets_have_no_login() -> None:
     startup = b"\0\0\0\x21\0\3\0\0user\0shop\0database\0shop\0\0"
     packets = [bulk(b"SET", b"auth", b"open"), b"AUTH LOGIN\r\n", b"FLUSHALL\r\n", startup]
+    packets.append((112).to_bytes(4, "little") + b'{"term": 1}'.ljust(112))  # begins with "p"
 
-    assert [logins_in(packet) for packet in packets] == [[]] * 4
+    assert [logins_in(packet) for packet in packets] == [[]] * 5
 
 
 def test_a_variable_is_replaced_in_each_spelling() -> None:
@@ -155,6 +174,53 @@ def test_ordinary_variables_blank_nothing(monkeypatch) -> None:
 
     assert redact(text) == text
     assert redact("wrong: orders.") == "wrong: <redacted A_TOKEN>."
+
+
+@pytest.mark.parametrize("order", [("db1a", "web"), ("web", "db1a")])
+def test_the_name_of_a_host_stays_whichever_program_starts_first(order: tuple[str, str]) -> None:
+    with World() as world:
+        for name in order:
+            variables = {"DB_HOST": "shop-db1a"} if name == "web" else {}
+            world.add_host(f"shop-{name}").run_program(int, environment=variables)
+
+    assert redact("shop-db1a") == "shop-db1a"
+
+
+@pytest.mark.parametrize(
+    ("start", "unit"),
+    [("key ", ".-"), ("password=", "."), ("password=", "\\"), ("cookie", " "), ("a%", "25")],
+)
+def test_a_long_line_is_searched_in_linear_time(start: str, unit: str) -> None:
+    """At this length, a quadratic search takes minutes."""
+    assert redact(f"{start}{unit * 100_000}a").startswith(start)
+
+
+@pytest.mark.slow
+@pytest.mark.own_copy  # pytester would unload the modules that the run imports
+def test_pytest_s_arguments_and_properties_are_redacted(pytester, monkeypatch) -> None:
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    pytester.makepyfile(
+        test_broken="import kactors.runtime, os; raise OSError('db://a:sword' + 'fish@db')",
+        test_login="""
+        import json
+
+        def login(password):
+            raise OSError
+
+        def test_login(request):
+            verdict = json.dumps({"text": "--password='sword", "id": "a'"})
+            request.node.user_properties.append(("verdict", verdict))
+            login("sword" + "fish")
+        """,
+    )
+    options = ("-p", "kactors.pytest_plugin", "--continue-on-collection-errors", "--junitxml=out")
+
+    result = pytester.runpytest_inprocess(*options)
+
+    result.assert_outcomes(failed=1, errors=1)
+    assert "swordfish" not in str(result.stdout)
+    (verdict,) = ET.parse(pytester.path / "out").findall(".//property[@name='verdict']")
+    assert json.loads(verdict.attrib["value"])["id"] == "a'"
 
 
 def test_the_secrets_that_a_worker_has_learned_come_with_its_result() -> None:

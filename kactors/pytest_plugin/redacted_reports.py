@@ -6,8 +6,8 @@ from typing import Any, Final
 
 import pytest
 
-lazy from kactors.console.redaction.documents import redact_data
-lazy from kactors.console.redaction.known import KNOWN
+lazy from kactors.console.redaction.documents import redact_data, redact_document
+lazy from kactors.console.redaction.known import KNOWN, redact
 
 #: Every simulation imports this. A project that only has kactors installed keeps its reports.
 _RUNTIME: Final = "kactors.runtime"
@@ -22,14 +22,25 @@ class RedactedReports:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        """Replace the secrets in a report."""
-        if _RUNTIME not in sys.modules or not any(getattr(report, name) for name in _SHOWN):
+        """Replace the secrets in the report of a test."""
+        self._redact(report)
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        """Replace the secrets in the error of a file that cannot be imported."""
+        self._redact(report)
+
+    def _redact(self, report: pytest.TestReport | pytest.CollectReport) -> None:
+        names = [name for name in _SHOWN if getattr(report, name, None)]
+        if _RUNTIME not in sys.modules or not names:
             return
         KNOWN.add_variables(os.environ)
         config, hook = self._config, self._config.hook
         fields: dict[str, Any] = hook.pytest_report_to_serializable(config=config, report=report)
-        shown = {name: redact_data(fields[name]) for name in _SHOWN}
-        changed = [name for name in _SHOWN if shown[name] != fields[name]]
+        # A property may be JSON that a command of kactors reads back.
+        masks = {"user_properties": redact_document}
+        shown = {name: redact_data(fields[name], masks.get(name, redact)) for name in names}
+        changed = [name for name in names if shown[name] != fields[name]]
         if changed:
             copy = hook.pytest_report_from_serializable(config=config, data=fields | shown)
             for name in changed:

@@ -84,7 +84,7 @@ from kactors.testing import sweep
 BUG = os.environ["BUG"] == "True"
 PACKETS = [
     b"*2\\r\\n$4\\r\\nAUTH\\r\\n$13\\r\\n{planted("redis")}\\r\\n",
-    b"p\\0\\0\\0\\x15{planted("postgres")}\\0",
+    b"p\\0\\0\\0\\x14{planted("postgres")}\\0",
     b"GET /login?user=someone&api_key={planted("query")} HTTP/1.1\\r\\n\\r\\n",
     b"a long text that is cut off within {planted("variable")}",
 ]

@@ -201,6 +201,14 @@ def test_a_finding_is_known_only_if_the_baseline_has_all_its_damage(now, expecte
     assert verdict(result_with(*now), known=[LOST]) == expected
 
 
+def test_a_baseline_knows_a_finding_whose_damage_it_has_redacted():
+    now, saved = (
+        LOST._replace(damage=f"panic: db://a:{word}@db") for word in ("a0b", "<redacted>")
+    )
+
+    assert verdict(result_with(now), known=[saved]) == "held"
+
+
 @pytest.mark.parametrize(
     ("text", "expected"),
     [

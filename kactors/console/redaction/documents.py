@@ -28,6 +28,8 @@ def redact_data(value: Any, mask: Callable[[str], str] = redact) -> Any:
         return dict(_redact_field(key, member, mask) for key, member in value.items())
     if not isinstance(value, list | tuple):
         return value
+    if _is_named_password(value):
+        return value[0], REDACTED
     if _is_command(value):
         items = mask(joined(value)).split(WORD_BREAK)
     else:
@@ -42,6 +44,14 @@ def _redact_field(key: Any, value: Any, mask: Callable[[str], str]) -> tuple[Any
     if isinstance(value, str) and is_password(value, key):
         return shown_key, REDACTED
     return shown_key, redact_data(value, mask)
+
+
+def _is_named_password(items: list[Any] | tuple[Any, ...]) -> bool:
+    """Return whether a pair has a password, as the arguments in pytest's tracebacks may."""
+    match items:
+        case tuple((str(name), str(value))):
+            return is_password(value.strip("'"), name)
+    return False
 
 
 def _is_command(items: list[Any] | tuple[Any, ...]) -> bool:

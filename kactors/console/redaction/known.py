@@ -64,6 +64,8 @@ class KnownSecrets(Redactor):
         """Replace a password by its name from now on."""
         if len(value) < LENGTH_MIN or value in self._values or value.lower() in _NO_SECRETS:
             return
+        if value in self.public:
+            return
         self._values.add(value)
         self._learned[value, name] = None
         super().hide(value, name)
@@ -72,7 +74,7 @@ class KnownSecrets(Redactor):
         """Leave the name of a host or an object visible, even if a secret has the same value."""
         if name in self._values:
             self._learned[name, None] = None
-            self.public.add(name)
+        self.public.add(name)
 
     def add_text(self, text: str, name: str = "password") -> None:
         """Learn the passwords in a command, a URL or a file of settings."""

@@ -22,12 +22,13 @@ _LOGIN: Final = re.compile(
         | PASS\                                                 # POP3, FTP and IRC
         | \w+\ LOGIN\ \S+\                                      # IMAP
       ) (?! (?:LOGIN|PLAIN|TLS|CRAM-MD5) \r ) ([^\s]+) (?= \r?\n | \Z )
-    | p\0\0.. (?: SCRAM-[\w-]+\0.{4} )? ([^\0]+)                # PostgreSQL
     | ..\0[\1\2] .{9} \0{19} .{4} [^\0]*\0 [^\0] ([^\0]+)       # MySQL's answer to the handshake
     | .\0\0[\3\5] ([ -~]{2,}) \0\Z                              # and its password in plain text
     """,
     re.VERBOSE | re.DOTALL,
 )
+#: PostgreSQL's login, after its length.
+_POSTGRESQL: Final = re.compile(rb"p(\0\0..)(?:SCRAM-[\w-]+\0.{4})?([^\0]+)", re.DOTALL)
 #: SASL's mechanism PLAIN after its length, as AMQP, Kafka, Cassandra and others send it.
 _SASL_PLAIN: Final = re.compile(rb"\0[!-~]+\0([^\0-\x1f]+)")
 #: AMQP's own mechanism, and ZooKeeper's digest.
@@ -55,6 +56,8 @@ def without_logins(packet: bytes) -> bytes:
 def _spans(packet: bytes) -> Iterator[tuple[int, int]]:
     if login := _LOGIN.match(packet):
         yield login.span(login.lastindex or 0)
+    elif (login := _POSTGRESQL.match(packet)) and int.from_bytes(login[1]) == len(packet) - 1:
+        yield login.span(2)
     elif connect := _MQTT.match(packet):
         low, high = connect[1].ljust(2, b"\0")
         end = connect.end(1) + (low & 0x7F) + (high << 7)

@@ -19,15 +19,15 @@ WORD_BREAK: Final = "\x1f"
 #: The ends of names whose value is a password. The other names may also stand before a reference.
 _SURE_NAME: Final = r"pass(?:word|wd|phrase|code)|(?:require|[_.-])pass|[_.-]pwd|masterauth"
 _OTHER_NAME: Final = (
-    r"(?<![a-z])(?:pass|pwd)|secret|token|auth|credentials?"
-    r"|(?:api|access|secret|private|account|license|encryption|signing)[_.-]?key"
+    r"(?<![a-z])(?:pass|pwd)|(?<!existing)secret|token|auth|credentials?|secret_key_base"
+    r"|(?:api|access|secret|private|account|license|encryption|signing|master)[_.-]?key"
 )
 _QUOTE: Final = r"""\\*["']"""
 #: The space between two words of a command: in a shell, or in a list of Python, JSON or YAML.
 _GAP: Final = rf"(?:(?:{_QUOTE})?(?:,\s*|[ \t]*\n\s*- |{WORD_BREAK})|[ \t]+)"
 #: A value without quotes ends before the next setting of a list, and before closing punctuation.
 _BARE: Final = (
-    rf"""((?:(?![;&,][\w.]+=|<redacted|\\+["'rn]|[,;.:)\]}}]+(?:[\s"'`]|$))"""
+    rf"""((?:(?![;&,][\w.]+=|<redacted|\\{{1,16}}+["'rn]|[,;.:)\]}}]{{1,9}}+(?:[\s"'`]|$))"""
     rf"""[^\s"'`{WORD_BREAK}])+)"""
 )
 #: A text in quotes, which have backslashes before them if the text around them is quoted too.
@@ -36,14 +36,18 @@ _QUOTED: Final = (
 )
 _VALUE: Final = rf"(?:(?<={WORD_BREAK})([^{WORD_BREAK}]+)|{_QUOTED}|{_BARE})"
 #: The arguments of a program up to one of its options.
-_ARGUMENTS: Final = r"\b(?:(?!&&|\|\||[;|] ).|\n\s*- ){1,400}?(?<![\w-])"
+_ARGUMENTS: Final = r"\b(?![/.])(?:(?!&&|\|\||[;|] ).|\n\s*- ){1,400}?(?<![\w-])"
+#: The beginning of an option that may have a value.
+_DASHES: Final = r"(?<![\w.-])--?+(?!no-)"
+_REDIS_CLIENT: Final = r"\b(?:redis|valkey|keydb)-(?:cli|benchmark)"
 #: The user or the mechanism before the password of a login.
 _USER: Final = rf"(?:(?:default|PLAIN|LOGIN){_GAP}|[a-z-]+ (?=[^\s`]+(?:[`\r\n]|$)))?+"
 _ASSIGNED: Final = rf"(?:{_QUOTE}\]?)?[ \t]*(?:=>|:=|[:=](?!=))[ \t]*b?(?=[\\\"'])"
 
 #: What stands for a password: a variable, a placeholder, the next option, or `REDACTED`.
 _REFERENCE: Final = (
-    r"\$(?:[A-Z_][A-Z_\d]*|[a-z_]+|\d)|\$[({].*|\{.*\}|\{[\w.]+|\{\{.*|%(?:\(\w+\))?s|<[a-z].*|--?[a-z-]+"
+    r"\$(?:[A-Z_][A-Z_\d]*|[a-z_]+|\d)|\$[({].*|\{.*\}|\{[\w.]+|\{\{.*|%(?:\(\w+\))?s"
+    r"|\[\{.*|<[a-z_.-]+(?:[ >].*)?|--?[a-z-]+"
     r"|\W{0,3}|\*+|[a-z_.]+[(\[](?:[\w.]*[)\]])?|PASS(?:WORD)?|TOKEN|SECRET|FILE|TEXT"
     r"|(?i:none|null|nil|true|false|yes|no|on|off)"
 )
@@ -53,11 +57,14 @@ _PROSE: Final = (
     r"|must|needs|not|of|only|option|or|required|requires|that|the|to|was|when|which|with|without"
 )
 _ORDINARY_PART: Final = (
-    r"(?:[a-z]+|[A-Z]+)\d{0,2}|(?:[a-z]{2,})?(?:[A-Z][a-z]{2,})+|\d{1,3}[A-Za-z]{0,3}|"
+    r"(?:[a-z]+|[A-Z]+)\d{0,2}|(?:[a-z]{2,})?(?:[A-Z][a-z]{2,})+|\d{1,3}[A-Za-z]{0,3}"
+    r"|k[038]s|e2e|"
 )
 #: A call or a type, in the line of source code that a traceback shows.
 _CODE: Final = r"[A-Za-z_][\w.]*[(\[].*|[({].*"
 _PATH: Final = r"(?:~|\.{0,2})/(?:[a-z._][a-z\d._-]*|Users|Library|Volumes)?(?:[/:].*)?"
+#: A text may be encoded again and again, as a URL in the query of another one is.
+_ENCODINGS_MAX: Final = 4
 _ENCODED: Final = r"[A-Za-z\d+/]{20,}={0,2}|(?<![\w.~+%-])[\w.~+-]*+%[\dA-F]{2}[\w.~+%/-]*"
 
 
@@ -76,15 +83,19 @@ class _Rule(NamedTuple):
 
 
 _RULES: Final = (
-    _Rule("://", rf"://[^\s:/@\"'<{WORD_BREAK}]*:(?!\d+[/?,])([^\s/\"`{WORD_BREAK}]+)@"),
-    _Rule("://", r"://[^\s:/@\"'<]*:(?!\d+\b)([^\s@\"'`<,]{1,200})@[\w.-]+", is_certain=False),
+    _Rule("://", rf"://[^\s:/@\"'<{WORD_BREAK}]*:(?!\d+[/?,])([^\s/\"`{WORD_BREAK}]+)@(?!sha\d+:)"),
+    _Rule(
+        "://", r"://[^\s:/@\"'<]*:(?!\d+\b)([^\s@\"'`<,]{1,200})@(?!sha\d+:)\w", is_certain=False
+    ),
     _Rule("://", r"https?://([\w-]{20,})@"),
+    _Rule("://", r"\b(?:rediss?|nats)://([\w+%-]+)@", is_certain=False),
+    _Rule("jdbc:oracle", r"jdbc:oracle:\w+:\w+/([^\s@]{1,200})@"),
     _Rule("@tcp( @unix(", r"\w:([^\s:\"'`]+)@(?:tcp|unix)\("),  # Go's driver for MySQL
     # Options, variables and settings.
-    _Rule("pass pwd masterauth", rf"(?<![\w-])--?(?i:[\w.-]*(?:{_SURE_NAME})|pass){_GAP}{_VALUE}"),
+    _Rule("pass pwd masterauth", rf"{_DASHES}(?i:[\w.-]*(?:{_SURE_NAME})|pass){_GAP}{_VALUE}"),
     _Rule(
         "secret token auth credential key",
-        rf"(?<![\w-])--?(?i:[\w.-]*(?:{_OTHER_NAME})){_GAP}{_VALUE}",
+        rf"{_DASHES}(?i:[\w.-]*(?:{_OTHER_NAME})){_GAP}{_VALUE}",
         is_certain=False,
     ),
     # Before a parenthesis or a comma, a name without quotes is the argument of a call.
@@ -96,15 +107,20 @@ _RULES: Final = (
     _Rule(
         "pass pwd secret token auth credential key",
         rf"(?i:{_SURE_NAME}|{_OTHER_NAME})"
-        rf"(?:{_ASSIGNED}{_QUOTED}|(?:=|: +|(?<=passcode):| = ){_BARE})",
+        rf"(?:{_ASSIGNED}{_QUOTED}|(?:=|(?<!\bauth): +|(?<=passcode):| = ){_BARE})",
         is_certain=False,
     ),
+    _Rule("pass", rf"(?i:{_SURE_NAME})>([^<>\n]+)</"),  # XML
+    _Rule(  # a variable of a container
+        "pass pwd",
+        rf"(?i:{_SURE_NAME})(?:{_QUOTE})?,?\s+(?:{_QUOTE})?value(?:{_QUOTE})?: {_VALUE}",
+    ),
+    _Rule("auth", rf"(?i:auth)=?\((?:{_QUOTE}[\w.@-]+{_QUOTE}|\w+), {_QUOTED}\)"),  # Python
+    _Rule(" >", rf"(?i:\b(?:set)?user) [\w-]+ on >{_BARE}"),  # the ACLs of Redis
     _Rule("requirepass masterauth", rf"\b(?:requirepass|masterauth){_GAP}{_VALUE}"),
     # The short options of common clients.
-    _Rule(
-        "-cli -benchmark",
-        rf"\b(?:redis|valkey|keydb)-(?:cli|benchmark){_ARGUMENTS}-a{_GAP}{_VALUE}",
-    ),
+    _Rule("-cli -benchmark", rf"{_REDIS_CLIENT}{_ARGUMENTS}-a{_GAP}{_VALUE}"),
+    _Rule("-cli", rf"{_REDIS_CLIENT}{_ARGUMENTS}auth{_GAP}{_USER}{_VALUE}"),
     _Rule("mysql mariadb", rf"\b(?:mysql|mariadb)[a-z]*{_ARGUMENTS}-p(?:{_QUOTED}|{_BARE})"),
     _Rule(
         "mongo sshpass cqlsh cypher-shell rabbitmqadmin login",
@@ -130,18 +146,26 @@ _RULES: Final = (
     ),
     _Rule(
         "cookie",
-        rf"(?i:cookie)(?:{_QUOTE})?(?::|{_GAP}) *(?:{_QUOTE})?[\w.-]+=([^\r\n\"'`\\{WORD_BREAK}]+)",
+        rf"(?i:cookie)(?:{_QUOTE})?(?>:|{_GAP}) *+(?:{_QUOTE})?[\w.-]+="
+        rf"([^\r\n\"'`\\{WORD_BREAK}]+)",
     ),
     _Rule(
         "auth",
         r"(?i:\$4\\+r\\+nAUTH)(?:\\+r\\+n\$\d+\\+r\\+n([^\\]+)){1,2}",
     ),
     _Rule("auth", rf"(?<![\w-])AUTH{_GAP}{_USER}{_VALUE}"),
-    _Rule("auth", rf"(?<![\w-])(?i:AUTH){_GAP}(?:[\w\"'-]+{_GAP})?{_VALUE}", is_certain=False),
+    # In lower case and without the quotes of Redis' monitor, it is usually the name of a service.
+    _Rule(
+        "auth",
+        rf"(?<![\w-])(?:AUTH{_GAP}|auth{_QUOTE} (?={_QUOTE}))(?:[\w\"'-]+{_GAP})?{_VALUE}",
+        is_certain=False,
+    ),
     _Rule(
         "password identified", rf"(?i:\bPASSWORD|\bIDENTIFIED (?:WITH \w+ )?BY) +(?=\\*'){_QUOTED}"
     ),
-    _Rule("private", r"-----BEGIN [A-Z ]*PRIVATE KEY-----(?:\s|\\+n)*((?:[\w+/=\s]|\\+n)*[\w+/=])"),
+    _Rule(
+        "private", r"-----BEGIN [A-Z ]*PRIVATE KEY-----(?:\s|\\+n)*+((?:[\w+/=\s]|\\+n)*[\w+/=])"
+    ),
 )
 
 
@@ -186,7 +210,7 @@ def is_ordinary(value: str) -> bool:
         >>> [is_ordinary(value) for value in ("true", "8080", "http://web-1:8080/v2", "s3cret")]
         [True, True, True, False]
     """
-    if _compiled(rf"[\d.,]+[A-Za-z]{{0,3}}|{_PATH}").fullmatch(value):
+    if _compiled(rf"[\d.,]+[A-Za-z%]{{0,3}}|{_PATH}").fullmatch(value):
         return True
     without_ports = _compiled(r"[:=]\d+\b").sub("", value)
     parts = _compiled(r"[-_./:,=@\s]").split(without_ports)
@@ -194,7 +218,8 @@ def is_ordinary(value: str) -> bool:
 
 
 def _looks_generated(value: str) -> bool:
-    return not (is_ordinary(value) or _compiled(_CODE).fullmatch(value))
+    is_word = " " not in value and any(map(str.isalnum, value))
+    return is_word and not (is_ordinary(value) or _compiled(_CODE).fullmatch(value))
 
 
 def passwords_in(text: str) -> Iterator[str]:
@@ -230,7 +255,7 @@ def decoded(text: str) -> str:
         return ""
 
 
-def _spans(text: str) -> Iterator[tuple[int, int]]:
+def _spans(text: str, encodings: int = _ENCODINGS_MAX) -> Iterator[tuple[int, int]]:
     lower = text.lower()
     for rule in _RULES if _any_hint().search(lower) else ():
         if any(hint in lower for hint in rule.hints.split()):
@@ -239,7 +264,7 @@ def _spans(text: str) -> Iterator[tuple[int, int]]:
                 value = match[group]
                 if not is_reference(value) and (rule.is_certain or _looks_generated(value)):
                     yield match.span(group)
-    for match in _compiled(_ENCODED).finditer(text):
+    for match in _compiled(_ENCODED).finditer(text) if encodings else ():
         plain = decoded(match[0])
-        if plain and any(_spans(plain)):
+        if plain and any(_spans(plain, encodings - 1)):
             yield match.span()

@@ -8,6 +8,7 @@ from typing import Final
 
 import attrs
 
+from kactors.console.redaction.known import redact
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.operators.results.findings import Found, Perturbation, Sighting
@@ -42,17 +43,20 @@ def _known_part(
     finding: Found, findings: Sequence[Found], baseline: KnownFindings
 ) -> frozenset[Sighting]:
     """Return those sightings of one of a campaign's findings that the baseline has."""
-    everything = frozenset(chain(*baseline))
+    everything = frozenset(map(_as_saved, chain(*baseline)))
     # The panics of one function have one damage, so each needs its own known finding. These go
     # first to the panics that show where the baseline has seen one, and then to the lower lines.
     panics = sorted(
         (one for one in findings if one.evidence.is_panic and finding.evidence.is_panic),
-        key=lambda one: (one.sightings.isdisjoint(everything), one.evidence.line_order),
+        key=lambda one: (
+            everything.isdisjoint(map(_as_saved, one.sightings)),
+            one.evidence.line_order,
+        ),
     )
     served = [one.sightings for one in takewhile(lambda one: one is not finding, panics)]
 
     def count(groups: KnownFindings, damage: str) -> int:
-        return sum(any(one.damage == damage for one in group) for group in groups)
+        return sum(any(_as_saved(one).damage == damage for one in group) for group in groups)
 
     def is_known(own: Sighting) -> bool:
         # As in `Found.shares_setting`: another pattern in another workload is another bug.
@@ -62,7 +66,12 @@ def _known_part(
             for one in everything
         )
 
-    return frozenset(filter(is_known, finding.sightings))
+    return frozenset(one for one in finding.sightings if is_known(_as_saved(one)))
+
+
+def _as_saved(sighting: Sighting) -> Sighting:
+    """Return a sighting as the file of a baseline has it, which is redacted like any report."""
+    return Sighting._make(map(redact, sighting))
 
 
 def sightings_in(file: Path) -> KnownFindings:
