@@ -17,6 +17,7 @@ from tests.cli.contract.columns import COLUMNS
 from tests.cli.contract.project import Ended, execute, write_project
 from tests.cli.passwords import found_in, planted
 from tests.cli.test_secrets import COMMAND_LINES
+from tests.testing.raft.hosted.variants import write_variant
 
 pytestmark = pytest.mark.slow
 
@@ -180,6 +181,21 @@ def test_a_command_shows_no_password(name: str, bug: bool, tmp_path: Path) -> No
         again.expect(1)
         assert_no_leak(again)
         assert "differs from the saved one" not in again.out + again.err
+
+
+@pytest.mark.nightly
+def test_a_hosted_raft_shows_no_password_that_a_member_prints(tmp_path: Path) -> None:
+    before = "        self.heard.set()\n"
+    exits = (
+        f"        self.term < 2 or os._exit(print({LEAK!r} + os.environ['SHOP_API_TOKEN']) or 3)\n"
+    )
+    change = (f"{before}        if start", f"{before}{exits}        if start")
+    file = write_variant(tmp_path, change, glue="ELECTION_TIMEOUT = 0.5")
+
+    ended = execute(with_outputs(f"kactors raft hunt --implementation {file} --runs 3"), tmp_path)
+
+    assert_no_leak(ended)
+    assert "amqp://shop:<redacted" in ended.out + ended.err
 
 
 @pytest.mark.parametrize("bug", [True, pytest.param(False, marks=pytest.mark.nightly)])
