@@ -13,8 +13,11 @@ PACKAGE = Path(kactors.__file__).parent
 WRITERS = {
     "YAML": (r"Dumper|yaml\.\w*(dump|emit|serialize)|yaml import.*dump", {"wire/yaml_writer.py"}),
     "JUnit": (r"""["'<]test(suite|case)""", {"search/junit.py"}),
-    # A kubelet lists directories with the very bytes of Go's file server.
-    "HTML": (r"(?i:<!doctype|<html)", {"console/html_page.py", "node/server.py"}),
+    # A kubelet lists directories with the very bytes of Go's file server. Redaction only reads.
+    "HTML": (
+        r"(?i:<!doctype|<html)",
+        {"console/html_page.py", "console/redaction/documents.py", "node/server.py"},
+    ),
 }
 #: For each kind of users' input: the marks of code that recognizes it, and the permitted files.
 READERS = {

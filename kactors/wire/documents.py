@@ -124,8 +124,7 @@ def decoded(data: bytes, *, lenient: bool = False) -> str:
     Raises:
         MalformedDocument: the bytes are not text, or not text that kubectl reads.
     """
-    first_bytes = data[:4]
-    if not lenient and first_bytes.isascii() and 0 in first_bytes:  # no mark is ASCII
+    if not lenient and 0 in data[:2] and data[:4].isascii():  # no mark is ASCII
         raise MalformedDocument(
             "this text is UTF-16 or UTF-32 without a byte-order mark, or binary: save it as UTF-8"
         )

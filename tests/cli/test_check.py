@@ -182,7 +182,8 @@ def test_a_path_that_cannot_be_written_costs_the_file_and_not_the_answer(tmp_pat
     nowhere = str(tmp_path / name)
     for option in ("--report", "--json"):
         result = run(tmp_path, text(GOOD), option, nowhere)
-        assert result.exit_code == 0
+        assert result.exit_code == 2
+        assert "linearizable" in result.output
         assert nowhere in result.output
 
 

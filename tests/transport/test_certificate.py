@@ -110,6 +110,7 @@ def test_a_certificate_without_alternative_names(directory: Path) -> None:
     """The authority's own certificate names no host at all."""
     authority = Authority.create("bare", now=NOW)
     authority.save(directory / "bare")
+    (directory / "bare/authority/ca.key").copy_into(directory / "bare")
 
     with pytest.raises(CertificateMismatchError, match=r"names \[\], not 'ca'"):
         load_tls(directory / "bare", "ca", now=NOW)

@@ -117,7 +117,7 @@ def test_the_folder_of_a_test_is_replaced_only_by_a_complete_one(tmp_path, monke
     assert [file.read_text() for file in tmp_path.glob("*/*")] == ["earlier"]
     subject.run(test)
     names = {file.name for file in tmp_path.glob("*/*")}
-    assert names == {"history.jsonl", "results.json", "n0", "n0.log"}
+    assert names == {".gitignore", "history.jsonl", "results.json", "n0", "n0.log"}
 
 
 def test_crashes_differ_by_their_cause(tmp_path):
