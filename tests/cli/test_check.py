@@ -12,7 +12,7 @@ from kactors.checking import linearizability
 from kactors.checking.actions import Cas, DeleteKey, Get, Put
 from kactors.checking.history import parse_history, write_history
 from kactors.checking.operation import Operation
-from kactors.cli.protocols.check import check
+from kactors.cli.main import main
 from tests.checking.histories import hopeless, op
 from tests.checking.test_any_history import as_edn, ordered
 
@@ -33,7 +33,7 @@ def run(tmp_path: Path, history: str, *arguments: str) -> Result:
     """Run the command on a history; a traceback fails the test."""
     file = tmp_path / "history.jsonl"
     file.write_text(history)
-    result = CliRunner().invoke(check, [str(file), *arguments])
+    result = CliRunner().invoke(main, ["check", str(file), *arguments])
     assert result.exception is None or isinstance(result.exception, SystemExit)
     return result
 
@@ -127,7 +127,7 @@ def test_the_report_is_a_page(tmp_path: Path) -> None:
 
 def test_standard_input_can_be_checked() -> None:
     """A single dash reads the history from a pipe."""
-    result = CliRunner().invoke(check, ["-"], input=text(BAD))
+    result = CliRunner().invoke(main, ["check", "-"], input=text(BAD))
 
     assert result.exit_code == 1
 
@@ -161,7 +161,7 @@ def test_the_time_limit_counts_reading(tmp_path: Path) -> None:
     path = tmp_path / "long.jsonl"
     path.write_text(line * 200_000)
 
-    found = CliRunner().invoke(check, [str(path), "--max-time", "0.2s"])
+    found = CliRunner().invoke(main, ["check", str(path), "--max-time", "0.2s"])
 
     assert found.exit_code == 3
     assert found.output == "unknown: the time limit ended while the history was being read\n"
@@ -169,8 +169,8 @@ def test_the_time_limit_counts_reading(tmp_path: Path) -> None:
 
 def test_wrong_usage_exits_2(tmp_path: Path) -> None:
     """A missing file, a directory and an impossible budget are named; there is no traceback."""
-    missing = CliRunner().invoke(check, [str(tmp_path / "nothing")])
-    directory = CliRunner().invoke(check, [str(tmp_path)])
+    missing = CliRunner().invoke(main, ["check", str(tmp_path / "nothing")])
+    directory = CliRunner().invoke(main, ["check", str(tmp_path)])
     budget = run(tmp_path, text(GOOD), "--max-steps", "0")
 
     assert [one.exit_code for one in (missing, directory, budget)] == [2] * 3
@@ -217,8 +217,8 @@ def test_a_model_of_ones_own_is_used(tmp_path: Path, monkeypatch: pytest.MonkeyP
     (tmp_path / "history.jsonl").write_text("\n".join(lines))
     results = {
         model: CliRunner().invoke(
-            check,
-            ["history.jsonl", "--model", model, "--json", "-", "--report", "r.html"],
+            main,
+            ["check", "history.jsonl", "--model", model, "--json", "-", "--report", "r.html"],
             catch_exceptions=False,
         )
         for model in ("my_models:Stack", "queue", "my_models:Stak", "gone:Stack")

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.api.dumps.dump import Dump
-from kactors.cli.exploration.whatif import whatif
+from kactors.cli.main import main
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.scenario import deployment
 from kactors.scheduler.config import Profile, SchedulerConfig
@@ -236,8 +236,8 @@ def test_of_many_workloads_the_command_prints_the_worst(tmp_path: Path) -> None:
     pods = [pod(f"web{number}-0", f"n{2 * number}", f"web{number}") for number in range(60)]
     file = str(write_yaml(tmp_path / "a.yaml", *nodes, *pods))
 
-    printed = CliRunner().invoke(whatif, [file, "--lose", "zone=a"]).stdout.splitlines()
-    whole = CliRunner().invoke(whatif, [file, "--lose", "zone=a", "--json", "-"]).stdout
+    printed = CliRunner().invoke(main, ["whatif", file, "--lose", "zone=a"]).stdout.splitlines()
+    whole = CliRunner().invoke(main, ["whatif", file, "--lose", "zone=a", "--json", "-"]).stdout
 
     assert sum(line.startswith("shop/web") for line in printed) == 40
     assert "... and 20 more: --json writes all" in printed

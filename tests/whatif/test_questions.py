@@ -9,8 +9,7 @@ import yaml
 from click.testing import CliRunner, Result
 
 from kactors.api.dumps.dump import Dump
-from kactors.cli.exploration.explain import explain
-from kactors.cli.exploration.whatif import whatif
+from kactors.cli.main import main
 from kactors.whatif import BadDump, DumpedCluster, WhatIfError, forecast, simulation
 from tests.whatif.dumps import budget, node, pod, write_json, write_yaml
 
@@ -27,7 +26,7 @@ def cluster_of(*items: Object) -> DumpedCluster:
 
 def ask(*words: str | Path) -> Result:
     """Call ``kactors whatif``."""
-    found = CliRunner().invoke(whatif, [str(word) for word in words])
+    found = CliRunner().invoke(main, ["whatif", *map(str, words)])
     assert found.exit_code == 0, found.output
     return found
 
@@ -360,7 +359,7 @@ def test_the_command_explain_takes_a_namespace(tmp_path: Path) -> None:
     twin["metadata"] |= {"namespace": "other", "uid": "2"}
     pods = write_json(tmp_path / "pods", pod("web"), twin)
 
-    found = CliRunner().invoke(explain, [str(nodes), str(pods), "web", "-n", "other"])
+    found = CliRunner().invoke(main, ["explain", str(nodes), str(pods), "web", "-n", "other"])
 
     assert found.stdout.splitlines()[-1] == "other/web would go to n1"
 

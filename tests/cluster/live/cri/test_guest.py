@@ -13,7 +13,7 @@ import pytest
 import trio  # noqa: TID251 - containers are live
 from click.testing import CliRunner
 
-from kactors.cli.live_cluster.up import up
+from kactors.cli.main import main
 from kactors.cluster.errors import InvalidTopology
 from kactors.cluster.live.cri.images import busybox_image
 from kactors.cluster.live.data_directory import DataDirectory
@@ -172,6 +172,6 @@ def test_one_runtime_is_one_node() -> None:
 def test_a_socket_is_for_real_containers(tmp_path: Path) -> None:
     (tmp_path / "s").touch()
     options = ["--runtime", "simulated", "--cri-socket", str(tmp_path / "s")]
-    result = CliRunner().invoke(up, [*options, "--data", str(tmp_path / "d")])
+    result = CliRunner().invoke(main, ["up", *options, "--data", str(tmp_path / "d")])
     assert result.exit_code == 2
     assert "--cri-socket needs --runtime containerd" in result.output
