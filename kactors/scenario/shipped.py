@@ -5,6 +5,7 @@ files inside the package (``setup.py``). Those that are meant to fail are in its
 so that a hunt through ``scenarios`` does not meet them.
 """
 
+import ast
 from collections.abc import Iterable
 from difflib import get_close_matches
 from functools import cache
@@ -40,6 +41,13 @@ def named_in(folder: Path, name: str) -> Path | None:
         if "/" not in name and (folder / file).is_file():
             return folder / file
     return shipped_scenarios().get(dashed)
+
+
+def shipped_summaries() -> dict[str, str]:
+    """Return the first line of each built-in scenario's docstring, without running its file."""
+    modules = {name: ast.parse(path.read_bytes()) for name, path in shipped_scenarios().items()}
+    docstrings = {name: ast.get_docstring(module) or "" for name, module in modules.items()}
+    return {name: docstring.partition("\n")[0] for name, docstring in docstrings.items()}
 
 
 def find_scenario(path: Path) -> Path:

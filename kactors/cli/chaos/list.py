@@ -30,7 +30,7 @@ lazy from kactors.faults.names import MEANINGS
 lazy from kactors.scenario.loader import find_files, load
 lazy from kactors.scenario.oracles import ORACLES
 lazy from kactors.scenario.reference import ReferenceEntry, entries, own, phrase, shared
-lazy from kactors.scenario.shipped import shipped_scenarios
+lazy from kactors.scenario.shipped import shipped_summaries
 lazy from kactors.scenario.yaml_format import json_schema
 
 #: A copy of the topics of `kactors.scenario.reference`, which is imported late.
@@ -104,7 +104,7 @@ def show_list(
 
 def _show_overview(context: click.Context, folder: Path | None, json_file: IO[str] | None) -> None:
     with broken_files_end(context):
-        scenarios = {name: load(path).summary for name, path in _scenarios(folder).items()}
+        scenarios = _summaries(folder)
     overview = {
         "scenarios": scenarios,
         "faults": {fault.__name__: _docstring_summary(fault) for fault in FAULTS},
@@ -164,12 +164,12 @@ def _wrap_text(text: str, indent: int) -> str:
     )
 
 
-def _scenarios(folder: Path | None) -> dict[str, Path]:
-    """Return the scenarios of a directory by path, or the built-in ones by name."""
+def _summaries(folder: Path | None) -> dict[str, str]:
+    """Return the summaries of a directory's scenarios by path, or of the built-in ones by name."""
     here = Path("scenarios")
     if folder is None and not here.is_dir():
-        return shipped_scenarios()
-    return {str(path): path for path in find_files([folder or here])}
+        return shipped_summaries()
+    return {str(path): load(path).summary for path in find_files([folder or here])}
 
 
 def _copy_to_working_directory(file: Path) -> None:
