@@ -86,7 +86,7 @@ ARGUMENTS = [
 #: They simulate a cluster, only to write the same kinds of files as ``run`` and ``hunt``.
 LIKE_OTHERS = {"compare", "corpus", "perturb", "replay", "verify", "why"}
 #: The words of the command lines that end with a violation, whose status stays 1.
-VIOLATED = {"fails.yaml", "history.edn"}
+VIOLATED = {"fails.yaml", "history.edn", "compare"}  # its scheduler writes no Events
 
 
 @pytest.fixture(autouse=True)

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from kactors.cli.main import main
 from kactors.programs.lives import Lives
-from kactors.search import workers
+from kactors.search import runner
 from kactors.search.limits import TimeUp
 from kactors.search.run_summary import Run
 from kactors.testing.stores.run import StoreSubject
@@ -131,7 +131,7 @@ def test_an_unread_error_of_a_client_is_a_violation_or_a_warning(store, monkeypa
 def test_a_hunt_that_ends_early_writes_the_history_of_its_first_run(
     store, tmp_path, monkeypatch, ending
 ):
-    run_series = workers.run_series
+    run_series = runner.run_series
 
     def ends_after_one_run(*arguments):
         for done in run_series(*arguments):
