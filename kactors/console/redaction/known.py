@@ -27,6 +27,7 @@ from kactors.console.redaction.redactor import LENGTH_MIN, Redactor
 _NO_SECRETS: Final = frozenset(
     {"password", "secret", "postgres", "mariadb", "rabbitmq", "default", "example", "testing"}
     | {"kactors", "passed", "failed", "violated", "inconclusive", "warning", "enabled", "disabled"}
+    | {"placeholder"}  # the value of each Secret that kactors makes up for an operator
 )
 #: Clients may log in with a new token each time. Beyond this number, only the syntax hides them.
 _LOGINS_MAX: Final = 2000
