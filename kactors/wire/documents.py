@@ -124,7 +124,8 @@ def decoded(data: bytes, *, lenient: bool = False) -> str:
     Raises:
         MalformedDocument: the bytes are not text, or not text that kubectl reads.
     """
-    if not lenient and 0 in data[:2] and data[:4].isascii():  # no mark is ASCII
+    # Of all marks, only that of big-endian UTF-32 begins with a zero.
+    if not lenient and 0 in data[:2] and not data.startswith("\ufeff".encode("utf-32-be")):
         raise MalformedDocument(
             "this text is UTF-16 or UTF-32 without a byte-order mark, or binary: save it as UTF-8"
         )
