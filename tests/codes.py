@@ -1,6 +1,6 @@
-"""The marker ``reports``, with which a test shows that a finding or a warning can appear.
+"""The marker ``reports``, with which a test shows the exit status of a code with default settings.
 
-`tests/test_codes.py` demands such a test for each code in the source.
+`tests/test_codes.py` demands such a test for each row of the table of kinds, and for each evidence.
 """
 
 from tempfile import TemporaryFile
@@ -8,28 +8,41 @@ from unittest.mock import patch
 
 import pytest
 
-from kactors.evidence.notice import Notice
+from kactors.evidence.kinds import KINDS
+from kactors.evidence.verdict import Judgement
+
+STATUS_OF_KIND = {"finding": 1, "gap": 3, "warning": 0}
+
+
+def rows_shown(judgement):
+    """Yield the rows of the table, and the codes of evidence, whose status a verdict has."""
+    if "strict mode" in judgement.reason:
+        return
+    for notice in (*judgement.findings, *judgement.warnings):
+        row = f"{notice.code}/{notice.case}" if notice.case else notice.code
+        if row in KINDS and STATUS_OF_KIND[KINDS[row]] == judgement.exit_status:
+            yield row
+    if judgement.verdict == "inconclusive":
+        for required in judgement.evidence.values():
+            yield from (evidence.code for evidence in required if not evidence.observed)
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item):
-    """Fail a test in which one of the codes of its marker does not appear.
-
-    A code appears when its notice is made in this process or in a fork, or arrives from a worker.
-    """
+    """Fail a test unless each code of its marker is in a verdict of this process or of a fork."""
     promised = {str(code) for marker in item.iter_markers("reports") for code in marker.args}
     if not promised:
         return (yield)
-    create = Notice.__new__
+    initialize = Judgement.__init__
     with TemporaryFile("a+b", buffering=0) as log:
 
-        def create_and_log(cls, code, text, /, **fields):
-            log.write(f"{code} {fields.get('evidence', '')}\n".encode())
-            return create(cls, code, text, **fields)
+        def initialize_and_log(judgement, *args, **keywords):
+            initialize(judgement, *args, **keywords)
+            log.write(" ".join((*rows_shown(judgement), "\n")).encode())
 
-        with patch.object(Notice, "__new__", staticmethod(create_and_log)):
+        with patch.object(Judgement, "__init__", initialize_and_log):
             result = yield
         log.seek(0)
-        missing = promised - set(log.read().decode().split())
-    assert not missing, f"these codes of the marker `reports` did not appear: {sorted(missing)}"
+        missing = sorted(promised - set(log.read().decode().split()))
+    assert not missing, f"no verdict had these codes with the exit status of their kind: {missing}"
     return result

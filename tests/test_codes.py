@@ -1,4 +1,4 @@
-"""Each code of a finding, a warning or evidence has a test in which it appears, and is documented.
+"""Each code of a notice or of evidence has a kind, a test of its exit status, and documentation.
 
 `tests/codes.py` has the marker ``reports``, with which a test says so.
 """
@@ -9,6 +9,9 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+
+from kactors.evidence.kinds import KINDS
+from kactors.resilience.terms import Cause
 
 pytest_plugins = ["pytester"]
 
@@ -30,9 +33,9 @@ def calls_in(folder, pattern):
 
 
 @cache
-def codes_of_the_source():
+def codes_of_the_source(name):
     codes = set()
-    for file, call in calls_in("kactors", "Notice|Evidence"):
+    for file, call in calls_in("kactors", name):
         if len(call.args) < 2:  # the `Evidence` of hosted Rafts is another class
             continue
         match call.args:
@@ -45,31 +48,48 @@ def codes_of_the_source():
     return codes
 
 
-def test_every_code_has_a_test_in_which_it_appears():
+def test_the_table_gives_a_kind_to_every_code_and_to_no_other():
+    codes = {row.partition("/")[0] for row in KINDS}
+
+    assert codes == codes_of_the_source("Notice") | set(Cause)
+    assert codes <= KINDS.keys()
+
+
+def test_every_code_and_every_case_has_a_test_of_its_exit_status():
     arguments = (word for _, call in calls_in("tests", r"mark\.reports") for word in call.args)
     tested = {word.value for word in arguments if isinstance(word, ast.Constant)}
 
-    assert sorted(codes_of_the_source() - tested) == []
+    assert sorted((KINDS.keys() | codes_of_the_source("Evidence")) - set(Cause) - tested) == []
 
 
 def test_the_manual_lists_every_code_and_no_other():
     page = (ROOT / "docs/reference/codes.md").read_text(encoding="utf-8")
+    codes = codes_of_the_source("Notice") | codes_of_the_source("Evidence")
 
-    assert set(re.findall(r"^\| `([a-z-]+)` \|", page, re.MULTILINE)) == codes_of_the_source()
+    assert set(re.findall(r"^\| `([a-z-]+)` \|", page, re.MULTILINE)) == codes
 
 
 @pytest.mark.slow
-def test_a_marked_test_fails_unless_its_code_appears(pytester, monkeypatch):
+def test_a_marked_test_fails_unless_a_verdict_shows_the_status_of_its_code(pytester, monkeypatch):
     pytester.makepyfile("""
         import pytest
+        from kactors.evidence.acceptance import Acceptance
         from kactors.evidence.notice import Notice
+        from kactors.evidence.verdict import Coverage, judge
 
-        @pytest.mark.reports("promised")
-        @pytest.mark.parametrize("code", ["promised", "another"])
-        def test_it(code):
-            Notice(code, "text")
+        GAP = Notice("goal-unmatched", "text")
+
+        @pytest.mark.reports("goal-unmatched")
+        @pytest.mark.parametrize("arguments", [
+            {"warnings": [GAP]},
+            {"warnings": [Notice("goal-not-judged", "text")]},
+            {"warnings": [GAP], "acceptance": Acceptance.of(["goal-unmatched"])},
+            {"warnings": [GAP], "findings": [Notice("goal-violated", "text")]},
+        ])
+        def test_it(arguments):
+            judge(Coverage(), **arguments)
     """)
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
 
-    pytester.runpytest_subprocess("-p", "tests.codes").assert_outcomes(passed=1, failed=1)
+    pytester.runpytest_subprocess("-p", "tests.codes").assert_outcomes(passed=1, failed=3)

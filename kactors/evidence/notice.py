@@ -1,9 +1,8 @@
-"""Findings and warnings, each with a text for people and a stable id for programs.
+"""Findings, gaps and warnings, each with a text for people and a stable id for programs.
 
-A *finding* says that the system under test has violated something. A *warning* says that a test has
-left something untested. Both are a `Notice`, which has a *code* for its kind, *fields* for its
-cause, and a text. The code and the values of the fields form its *id*, such as
-``goal-violated:web-is-up``.
+All three are a `Notice`, which has a *code* for what has happened, *fields* for its cause, and a
+text. `kactors.evidence.kinds` gives the kind of each code. The code and the values of the fields
+form the *id* of a notice, such as ``goal-violated:web-is-up``.
 
 A failure that occurs with many seeds has one cause, so it must have one id, although its texts
 differ. Reports group notices by id, and ``--accept ID`` marks a cause as known, so that it does not
@@ -18,6 +17,7 @@ from hashlib import sha256
 from typing import Any, Final, Self
 
 from kactors.console.redaction.known import redact
+from kactors.evidence.kinds import KINDS, Kind
 
 #: An id has only characters that need no quotes in a shell. Colons separate its parts.
 _NOT_ALLOWED_IN_ID: Final = re.compile(r"[^A-Za-z0-9_./@=+-]+")
@@ -33,13 +33,14 @@ _WORD: Final = re.compile(r"[^\W\d]+(?:['-][^\W\d]+)*")
 
 
 class Notice(str):
-    """A finding or a warning.
+    """A finding, a gap or a warning.
 
     It is a string, its text, because programs read warnings as strings. The methods of `str` return
     plain strings, so change a text with `reworded`.
 
     Attributes:
-        code: the kind of finding or warning, such as ``fault-never-started``.
+        code: what has happened, such as ``fault-never-started``.
+        case: which of its meanings the code has, if they differ in kind. It is no part of the id.
         fields: what tells two causes with this code apart, such as the name of a goal. They never
             hold what differs between the runs of one cause: a seed, a time, a count or a line.
 
@@ -48,21 +49,28 @@ class Notice(str):
         'goal-violated:web-is-up'
     """
 
-    __slots__ = ("code", "fields")
+    __slots__ = ("case", "code", "fields")
 
     code: str
+    case: str
     fields: dict[str, str]
 
-    def __new__(cls, code: str, text: str, /, **fields: object) -> Self:
+    def __new__(cls, code: str, text: str, /, *, case: str = "", **fields: object) -> Self:
         """Create a notice; the values of its fields are converted to strings."""
         notice = super().__new__(cls, text)
         notice.code = code
+        notice.case = case
         notice.fields = {name: str(value) for name, value in fields.items()}
         return notice
 
     def __reduce__(self) -> tuple[Any, ...]:
         # `pickle` and `copy` pass only positional arguments, so the fields are bound beforehand.
-        return partial(Notice, **self.fields), (self.code, str(self))
+        return partial(Notice, case=self.case, **self.fields), (self.code, str(self))
+
+    @property
+    def kind(self) -> Kind:
+        """``finding``, ``gap`` or ``warning``; a code of your own is a warning."""
+        return KINDS.get(f"{self.code}/{self.case}") or KINDS.get(self.code, "warning")
 
     @property
     def id(self) -> str:
@@ -88,27 +96,38 @@ class Notice(str):
         first, newline, details = self.partition("\n")
         return f"{first} [{self.id}]{newline}{details}"
 
+    @property
+    def with_kind(self) -> str:
+        """The text for people, between the kind and the id."""
+        return f"{self.kind}: {self.with_id}"
+
     def reworded(self, text: str) -> "Notice":
-        """Return the same finding or warning with another text."""
-        return Notice(self.code, text, **self.fields)
+        """Return the same notice with another text."""
+        return Notice(self.code, text, case=self.case, **self.fields)
+
+    def in_case(self, case: str) -> "Notice":
+        """Return the notice as another case of its code."""
+        return Notice(self.code, self, case=case, **self.fields)
 
     def within(self, **scope: object) -> "Notice":
         """Return the notice with further fields before its own, such as the name of its test."""
-        return Notice(self.code, self, **(scope | self.fields))
+        return Notice(self.code, self, case=self.case, **(scope | self.fields))
 
     def masked(self, mask: Callable[[str], str]) -> "Notice":
         """Return the notice with a function that hides Secrets applied to its text and fields."""
         fields = {name: mask(value) for name, value in self.fields.items()}
-        return Notice(self.code, mask(self), **fields)
+        return Notice(self.code, mask(self), case=self.case, **fields)
 
     def as_json(self) -> dict[str, Any]:
         """Return the notice as it appears in the JSON output of commands."""
-        return {"id": self.id, "code": self.code, "fields": self.fields, "text": str(self)}
+        document = {"id": self.id, "code": self.code, "fields": self.fields, "text": str(self)}
+        return document | {"case": self.case} if self.case else document
 
     @classmethod
     def from_json(cls, document: dict[str, Any]) -> "Notice":
         """Return the notice of an object that `as_json` has returned."""
-        return Notice(document["code"], document["text"], **document["fields"])
+        case = document.get("case", "")
+        return Notice(document["code"], document["text"], case=case, **document["fields"])
 
 
 def _id_part(value: str) -> str:

@@ -4,17 +4,19 @@ A test that finds nothing may simply have tested nothing, for example because no
 started. So `judge` considers both what was found and what was tested, and returns a `Judgement`:
 
 * *violated*: there is a *finding* (a violation by the system under test) that is not accepted;
-* *inconclusive*: there is none, but the command did not finish, or required evidence is missing;
+* *inconclusive*: there is none, but the command did not finish, required evidence is missing, or
+  there is a *gap* (something that the user asked for was not tested) that is not accepted;
 * *held*: neither is the case.
 
 A command makes one or more *runs* of a scenario or program, usually one for each seed. A `Coverage`
 says what these runs have tested: their faults, their *goals* (the conditions that a scenario
 checks), and their `Evidence`, which is anything else that must be observed for a pass.
 
-A *warning* names something that was left untested. It changes the verdict only in strict mode.
-Findings and warnings are `Notice` objects with ids. With ``--accept ID`` a user *accepts* one as
-known, and it then does not count; an `Acceptance` holds those ids. To *waive* evidence is to accept
-the warning that it is missing. ADR 53 has the reasons for this design.
+A *warning* changes the verdict only in strict mode. Findings, gaps and warnings are `Notice`
+objects with ids. A *remark* is a notice of any kind that comes beside the failures of runs, such as
+one about the input. With ``--accept ID`` a user *accepts* a notice as known, and it then does not
+count; an `Acceptance` holds those ids. To *waive* evidence is to accept the gap that it is missing.
+ADR 53 and ADR 68 have the reasons for this design.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -51,18 +53,19 @@ _NO_GOAL_JUDGED: Final = (
     "none of the goals was judged: check the names in them. Each must name objects that the "
     "scenario creates, and its `after` must be before the end of the run"
 )
-_STRICT: Final = (
-    "there are warnings, and strict mode allows none: follow the advice of each, or give its id "
-    "to --accept (in pytest, --kactors-accept)"
+_FOLLOW_OR_ACCEPT: Final = (
+    "follow the advice of each, or give its id to --accept (in pytest, --kactors-accept)"
 )
+_GAPS: Final = f"there are gaps in what was tested: {_FOLLOW_OR_ACCEPT}"
+_STRICT: Final = f"there are warnings, and strict mode allows none: {_FOLLOW_OR_ACCEPT}"
 _AIM_FAULTS: Final = "Aim them at hosts or pods that are busy at that time, or lengthen them"
 
 
 def _distinct(warnings: Iterable[str]) -> tuple[Notice, ...]:
-    """Drop warnings that repeat an id and a first line; further lines differ by seed."""
-    first: dict[tuple[str, str], Notice] = {}
+    """Drop remarks that repeat an id, a kind and a first line; further lines differ by seed."""
+    first: dict[tuple[str, str, str], Notice] = {}
     for warning in map(as_warning, warnings):
-        first.setdefault((warning.id, warning.partition("\n")[0]), warning)
+        first.setdefault((warning.id, warning.kind, warning.partition("\n")[0]), warning)
     return tuple(first.values())
 
 
@@ -210,8 +213,9 @@ class Judgement:
 
     Attributes:
         reason: why the verdict is ``inconclusive``; empty for the other verdicts.
-        warnings: the parts that were not tested, and the limits that were met, unless accepted.
+        warnings: the gaps, and then the warnings, unless they are accepted.
         findings: one for each cause of failures that is not accepted.
+        remarked_findings: those of ``findings`` that are not the failure of a run.
         accepted_findings, accepted_warnings: those that the user has accepted.
         evidence: what a pass needs, observed or not, by the name of the scenario.
     """
@@ -223,6 +227,17 @@ class Judgement:
     accepted_findings: tuple[Notice, ...] = ()
     accepted_warnings: tuple[Notice, ...] = ()
     evidence: Mapping[str, tuple[Evidence, ...]] = attrs.field(factory=dict, eq=False)
+    remarked_findings: tuple[Notice, ...] = ()
+
+    @property
+    def gaps(self) -> tuple[Notice, ...]:
+        """What was asked for and not tested, unless it is accepted."""
+        return tuple(notice for notice in self.warnings if notice.kind == "gap")
+
+    @property
+    def remarks(self) -> tuple[Notice, ...]:
+        """The notices that a report lists beside the failures of runs, the most serious first."""
+        return (*self.remarked_findings, *self.warnings)
 
     @property
     def exit_status(self) -> int:
@@ -236,9 +251,9 @@ class Judgement:
         return f"{word}: {self.reason}" if self.reason else word
 
     def warning_lines(self) -> Iterator[str]:
-        """Yield the lines directly below the verdict: the warnings, and the accepted findings."""
-        for warning in self.warnings:
-            yield f"  warning: {warning.with_id}"
+        """Yield the lines directly below the verdict: the remarks, and the accepted findings."""
+        for remark in self.remarks:
+            yield f"  {remark.with_kind}"
         for finding in self.accepted_findings:
             yield f"  accepted: {finding.with_id.splitlines()[0]}"
 
@@ -248,18 +263,19 @@ class Judgement:
 
     def as_json(self) -> dict[str, Any]:
         """Return the fields that the JSON of every testing command has."""
-        groups = (
-            (self.findings, {"kind": "finding", "accepted": False}),
-            (self.accepted_findings, {"kind": "finding", "accepted": True}),
-            (self.warnings, {"kind": "warning", "accepted": False}),
-            (self.accepted_warnings, {"kind": "warning", "accepted": True}),
+        notices = (
+            *((finding, "finding", False) for finding in self.findings),
+            *((finding, "finding", True) for finding in self.accepted_findings),
+            *((notice, notice.kind, False) for notice in self.warnings),
+            *((notice, notice.kind, True) for notice in self.accepted_warnings),
         )
         return {
             "verdict": self.verdict,
             "inconclusive": self.reason or None,
             "warnings": list(map(str, self.warnings)),
             "notices": [
-                notice.as_json() | group for notices, group in groups for notice in notices
+                notice.as_json() | {"kind": kind, "accepted": is_accepted}
+                for notice, kind, is_accepted in notices
             ],
             "evidence": [
                 {"code": evidence.code, "scenario": name or None, "observed": evidence.observed}
@@ -289,12 +305,13 @@ def judge(
     """Decide the verdict of a command.
 
     A finding that is not accepted stands whatever else happened. Without one, the command is
-    inconclusive if it did not get to its end, or if any evidence is missing.
+    inconclusive if it did not get to its end, if any evidence is missing, or if a gap is not
+    accepted.
 
     Args:
         coverage: what was tested; by name, if the command ran several scenarios.
         findings: the violations of all runs; the first with each id stands for its cause.
-        warnings: further warnings, about the command as a whole.
+        warnings: remarks of any kind about the command as a whole.
         interrupted: whether the command was ended before its work was done.
         out_of_time: whether the time limit has ended it, and not Ctrl-C.
         lost: the number of runs whose process died, so that their result is unknown.
@@ -303,33 +320,32 @@ def judge(
             if a search has stopped at a failure, or if other tests share the acceptance.
     """
     scenarios = _by_scenario(coverage)
-    first_by_id: dict[str, Notice] = {}
-    for finding in findings:
-        first_by_id.setdefault(finding.id, finding)
-    causes = list(first_by_id.values())
-    new_findings = tuple(cause for cause in causes if not acceptance.accepts(cause))
+    failures = _one_of_each_id(findings)
+    has_failed = not all(map(acceptance.accepts, failures))
 
-    all_warnings = list(_distinct(warnings))
+    remarks = list(_distinct(warnings))
     lacks: list[str] = []  # for each scenario with missing evidence, the text that says so
-    why_no_run = _why_no_run(all_warnings)
+    why_no_run = _why_no_run(remarks)
     for name, tested in scenarios.items():
-        is_cut_short = tested.ended_early and (interrupted or bool(new_findings))
-        own_warnings, lack = _review(
+        own_remarks, lack = _review(
             tested,
             name,
             acceptance,
             why_no_run,
             is_alone=len(scenarios) == 1,
-            is_cut_short=is_cut_short,
+            is_cut_short=tested.ended_early and (interrupted or has_failed),
         )
-        all_warnings += own_warnings
+        remarks += own_remarks
         if lack is not None:
             lacks.append(lack)
+    causes = _one_of_each_id((*failures, *(one for one in remarks if one.kind == "finding")))
+    new_findings = tuple(cause for cause in causes if not acceptance.accepts(cause))
     # After an incomplete test, an accepted cause may be absent only because it was not reached.
     if reports_unused and not interrupted and not lost and not lacks:
-        all_warnings += acceptance.unused(causes, all_warnings)
-    distinct = _distinct(all_warnings)
-    shown = tuple(warning for warning in distinct if not acceptance.accepts(warning))
+        remarks += acceptance.unused(causes, remarks)
+    gaps = _distinct(one for one in remarks if one.kind == "gap")
+    gaps_and_warnings = (*gaps, *_distinct(one for one in remarks if one.kind == "warning"))
+    shown = tuple(one for one in gaps_and_warnings if not acceptance.accepts(one))
 
     verdict: Verdict = "inconclusive"
     if new_findings:
@@ -340,6 +356,8 @@ def judge(
         reason = "; ".join(lacks)
     elif lost:
         reason = "a run is missing" if lost == 1 else f"{lost} runs are missing"
+    elif not all(map(acceptance.accepts, gaps)):
+        reason = _GAPS
     elif strict and shown:
         reason = _STRICT
     else:
@@ -350,9 +368,20 @@ def judge(
         warnings=shown,
         findings=new_findings,
         accepted_findings=tuple(filter(acceptance.accepts, causes)),
-        accepted_warnings=tuple(filter(acceptance.accepts, distinct)),
+        accepted_warnings=tuple(filter(acceptance.accepts, gaps_and_warnings)),
         evidence={name: tested.required for name, tested in scenarios.items()},
+        remarked_findings=tuple(
+            cause for cause in causes[len(failures) :] if not acceptance.accepts(cause)
+        ),
     )
+
+
+def _one_of_each_id(findings: Iterable[Notice]) -> list[Notice]:
+    """Return the first finding with each id, which stands for its cause."""
+    first: dict[str, Notice] = {}
+    for finding in findings:
+        first.setdefault(finding.id, finding)
+    return list(first.values())
 
 
 def _by_scenario(coverage: Coverage | Mapping[str, Coverage]) -> dict[str, Coverage]:

@@ -83,17 +83,19 @@ def _properties(judgement: "Judgement") -> list[tuple[str, object]]:
 def mark_reports(
     reports: Sequence[pytest.TestReport], judgement: "Judgement", phase: str = "call"
 ) -> None:
-    """Add a verdict to the reports of a test; if it is inconclusive, ``phase`` fails."""
+    """Add a verdict to the reports of a test; for a gap or a remarked finding, ``phase`` fails."""
     for report in reports:
         report.user_properties += _properties(judgement)
         # pytest-xdist also sends the attributes of a report. `UnusedIds` reads this one.
         for notice in (*judgement.accepted_findings, *judgement.accepted_warnings):
             vars(report).setdefault(_ACCEPTED, []).append(notice.as_json())
-        if judgement.reason and report.when == phase:
+        if (judgement.reason or judgement.remarked_findings) and report.when == phase:
             report.outcome = "failed"
             # The attribute decides the exit status, for which an outdated replay is a plain
             # failure.
-            vars(report)[_INCONCLUSIVE] = not _is_outdated_replay(judgement)
+            vars(report)[_INCONCLUSIVE] = bool(judgement.reason) and not _is_outdated_replay(
+                judgement
+            )
             # pytest would not count the failure of a test that is marked xfail.
             vars(report).pop("wasxfail", None)
             report.longrepr = "\n".join((judgement.headline, *judgement.warning_lines()))

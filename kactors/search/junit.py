@@ -12,6 +12,7 @@ from xml.etree import ElementTree as ET
 import attrs
 
 from kactors.console.terminal_text import printable
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement, accept_line
 from kactors.search.campaign import Campaign, Result
 
@@ -44,11 +45,14 @@ def junit_xml(
 ) -> str:
     """Return JUnit XML for suites, each of which is a name and its tests.
 
-    If there are warnings, or the verdict is inconclusive, a last suite named ``not tested`` has a
-    skipped test for each warning and an error for the verdict. Accepted findings are the skipped
-    tests of a suite named ``accepted``.
+    If there are gaps or warnings, or the verdict is inconclusive, a last suite named ``not tested``
+    has a skipped test for each of them and an error for the verdict. Findings outside of runs are
+    the failed tests of a suite named ``findings``, and accepted ones the skipped tests of a suite
+    named ``accepted``.
     """
     suites = list(suites)
+    if judgement is not None and judgement.remarked_findings:
+        suites.append(("findings", list(map(_failed, judgement.remarked_findings))))
     if judgement is not None and judgement.accepted_findings:
         accepted = [Case(known.id, "skipped", known) for known in judgement.accepted_findings]
         suites.append(("accepted", accepted))
@@ -73,12 +77,16 @@ def junit_xml(
     return ET.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
 
 
+def _failed(finding: Notice) -> Case:
+    return Case(finding.id, "failure", finding.partition("\n")[0], finding.with_id)
+
+
 def _untested(judgement: Judgement) -> list[Case]:
     # Properties and system-out would also hold the warnings, but most CI systems hide both.
     reason = f"inconclusive: {judgement.reason}"
     cases = [Case(reason, "error", reason)] if judgement.reason else []
     for warning in judgement.warnings:
-        text = f"warning: {warning}"
+        text = f"{warning.kind}: {warning}"
         cases.append(Case(text, "skipped", text, accept_line(warning)))
     return cases
 

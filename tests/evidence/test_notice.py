@@ -76,7 +76,6 @@ def test_a_secret_is_masked_in_the_id_too():
     assert notice.masked(lambda text: text.replace("hunter2", "x")).with_id == "x was lost [lost:x]"
 
 
-@pytest.mark.reports("custom-warning", "violation")
 def test_plain_strings_of_users_get_ids():
     assert as_warning("only 3 keys were read").id == "custom-warning:only-keys-were-read"
     assert as_finding("key 3 is gone", "toy", "lost").id == "violation:toy:lost"
