@@ -239,7 +239,9 @@ class LeaderElector:
         with move_on_after(self.config.renew_deadline):
             while not await self._try_acquire_or_renew():
                 if self.leader not in {"", self.identity}:
-                    warning = Notice("not-simulated", _FORMER_LEADER, feature="two-leaders")
+                    warning = Notice(
+                        "not-simulated", _FORMER_LEADER, case="leaders", feature="two-leaders"
+                    )
                     current_host().report_limit(warning)
                     break
                 # A ticker keeps one tick, so a slow attempt is repeated at once.

@@ -29,9 +29,34 @@ _CHECK_OR_PROLONG: Final = "check its target, or let it last longer"
 
 
 def fault_name(fault: Fault) -> str:
-    """Return the kind and the targets of a fault, by which the id of a warning names it."""
+    """Return the kind and the targets of a fault, by which the id of a notice names it."""
     selectors = (getattr(fault, field, "") for field in ("pods", "claim"))
     return " ".join((fault.kind, *fault.hosts(), *filter(None, selectors)))
+
+
+def unchecked_targets(fault: Fault) -> tuple[str, ...]:
+    """Return the targets of a fault in which a misspelling raises no error.
+
+    These are its roles, its actor, and a tag that no class of messages has.
+    """
+    actors = (fault.address,) if isinstance(fault, KillActor | StopActor) else ()
+    return (*fault.named_roles(), *actors, *_unknown_tags(fault))
+
+
+def finds_no_target(missed: "WithoutEffect") -> bool:
+    """Return whether a fault without an effect has missed one of its `unchecked_targets`."""
+    if missed.began:
+        return bool(_unknown_tags(missed.fault))
+    return missed.due and bool(unchecked_targets(missed.fault))
+
+
+def _unknown_tags(fault: Fault) -> tuple[str, ...]:
+    messages = getattr(fault, "messages", None)
+    return () if messages is None or _is_known(messages.tag) else (messages.tag,)
+
+
+def _is_known(tag: str) -> bool:
+    return any(fnmatchcase(known, tag) for known in registered())
 
 
 def worth_a_warning(
@@ -64,7 +89,7 @@ def _is_part_of(fault: Fault, effective: "Sequence[Drop]") -> bool:
     reverse = attrs.evolve(fault.messages, source=target, target=source)
     if attrs.evolve(fault, messages=reverse) in effective:
         return True
-    return any(fnmatchcase(known, tag) for known in registered()) and any(
+    return _is_known(tag) and any(
         attrs.evolve(other, messages=attrs.evolve(other.messages, tag=tag)) == fault
         for other in effective
     )

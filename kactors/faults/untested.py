@@ -8,7 +8,8 @@ ends. The commands and harnesses of kactors report their coverage themselves, so
 
 Faults that were drawn at random may well miss. Their reports go into a `_Tally` for each line of
 code that injects them, which warns of what has never had an effect in any world, and of the kinds
-and hosts that their strategy offered but never drew.
+and hosts that their strategy offered but never drew. That is a gap only where chance does not
+explain it; see `_Tally.is_mistake`.
 
 `report_pending` reports the tallies, and the worlds that nobody has closed. The pytest plugin calls
 it after each test, and Python calls it at the end of the program.
@@ -19,14 +20,20 @@ import inspect
 import sys
 import warnings
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from kactors.errors import UntestedWarning
 from kactors.evidence.notice import Notice
 from kactors.faults.fault import Fault
 from kactors.faults.host import ClockDrift, ClockJump
-from kactors.faults.reasons import fault_name, why_missed, worth_a_warning
+from kactors.faults.reasons import (
+    fault_name,
+    finds_no_target,
+    unchecked_targets,
+    why_missed,
+    worth_a_warning,
+)
 from kactors.faults.when import Point, ProbeHit
 lazy from kactors.faults.injector import Injector
 lazy from kactors.faults.worlds import WorldTarget
@@ -80,10 +87,19 @@ class _Tally:
         self._reasons: dict[Fault, str] = {}
         self._misses: Counter[Fault] = Counter()
         self._offered: dict[str, None] = {}
+        self._without_target: set[Fault] = set()
 
-    def add(self, faults: Sequence[Fault], missed: dict[Fault, str]) -> None:
-        """Count the faults of one plan; ``missed`` has the reasons of those without an effect."""
+    def add(
+        self, faults: Sequence[Fault], missed: dict[Fault, str], without_target: Iterable[Fault]
+    ) -> None:
+        """Count the faults of one plan.
+
+        Args:
+            missed: the reasons of those without an effect.
+            without_target: those of them that have not found their target.
+        """
         self._plans += 1
+        self._without_target.update(without_target)
         self._reasons |= missed
         self._misses.update(missed.keys())
         for fault in faults:
@@ -103,7 +119,7 @@ class _Tally:
                     f"no {name} was ever drawn; allow more examples (`max_examples` of "
                     "Hypothesis), or more faults in each"
                 )
-                yield Notice("fault-never-started", text, fault=name)
+                yield Notice("fault-never-started", text, case="drawn", fault=name)
         classes: dict[str, list[Fault]] = {}
         for fault in self._reasons:
             for name in _classes_of(fault):
@@ -117,11 +133,24 @@ class _Tally:
                 told.update(faults)
                 example = f"{untold[0]!r} {self._reasons[untold[0]]}"
                 text = f"no {name} ever had an effect; for example, {example}"
-                yield Notice("fault-without-effect", text, fault=name)
-        for fault, count in self._misses.items():
-            if count == self._plans >= _MISSES_MIN and fault not in told:  # so it was not drawn
-                warning = _without_effect(fault, self._reasons[fault])
-                yield warning.reworded(f"in all {count} runs, {warning}")
+                case = "" if self.is_mistake(untold) else "drawn"
+                yield Notice("fault-without-effect", text, case=case, fault=name)
+        for fault, reason in self._reasons.items():
+            if self._is_written(fault) and fault not in told:
+                gap = _without_effect(fault, reason)
+                yield gap.reworded(f"in all {self._plans} runs, {gap}")
+
+    def is_mistake(self, missed: Sequence[Fault]) -> bool:
+        """Return whether the test, and not chance, has kept a class of faults from any effect."""
+        if any(map(self._is_written, missed)):
+            return True
+        if sum(self._misses[fault] for fault in missed) < _MISSES_MIN:
+            return False
+        return not self._effective or self._without_target.issuperset(missed)
+
+    def _is_written(self, fault: Fault) -> bool:
+        """Return whether a fault has missed in every plan, so that it was not drawn."""
+        return self._misses[fault] == self._plans >= _MISSES_MIN
 
 
 def _without_effect(fault: Fault, reason: str) -> Notice:
@@ -129,7 +158,8 @@ def _without_effect(fault: Fault, reason: str) -> Notice:
 
 
 def _classes_of(fault: Fault) -> tuple[str, ...]:
-    classes = _classes((type(fault),), fault.hosts())
+    targets = dict.fromkeys((*fault.hosts(), *unchecked_targets(fault)))
+    classes = _classes((type(fault),), tuple(targets))
     if any(isinstance(trigger, Point) for trigger in fault.triggers()):
         return (*classes, "fault at a point")
     return classes
@@ -174,10 +204,11 @@ class InjectionReport:
         if failed:
             return
         target, faults = self._target, self._injector.plan.faults
+        without_effect = self._injector.without_effect()
         missed = {
             entry.fault: why_missed(entry, target.world_hosts)
             + ("".join(map(target.hint, entry.fault.hosts())) if not entry.began else "")
-            for entry in worth_a_warning(self._injector.without_effect(), faults)
+            for entry in worth_a_warning(without_effect, faults)
             # Only messages are counted as their effect, but a user's code may just read the time.
             if not (entry.began and isinstance(entry.fault, ClockJump | ClockDrift))
         }
@@ -186,7 +217,8 @@ class InjectionReport:
             if not target.probes and any(isinstance(part, ProbeHit) for part in fault.triggers()):
                 missed[fault] += "; give the world `probes=kactors.runtime.probes.Probes(seed)`"
         if self._is_random:
-            _tallies.setdefault(self._place, _Tally()).add(faults, missed)
+            without_target = (entry.fault for entry in without_effect if finds_no_target(entry))
+            _tallies.setdefault(self._place, _Tally()).add(faults, missed, without_target)
         else:
             self._place.warn([_without_effect(fault, reason) for fault, reason in missed.items()])
 

@@ -1,6 +1,5 @@
 """Checks the behaviour annotations in a scenario for mistakes."""
 
-import warnings
 from collections.abc import Iterable, Iterator, Mapping
 
 from kactors.api.behaviour_annotations import (
@@ -13,6 +12,7 @@ from kactors.api.behaviour_annotations import (
 from kactors.api.errors import UnknownKind
 from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
+from kactors.evidence.notice import Notice
 from kactors.node.errors import MalformedBehaviour
 from kactors.node.runtime.behaviour import parse_setting
 from kactors.scenario.errors import InvalidScenario
@@ -22,7 +22,7 @@ from kactors.scenario.workload import behaviour_annotations
 
 
 def check_behaviours(objects: Iterable[Object], script: Iterable[AnyStep]) -> None:
-    """Raise an error for invalid behaviour annotations; warn of those without effect.
+    """Raise an error for invalid behaviour annotations.
 
     Raises:
         InvalidScenario: a pod has an unknown key, or a value with which it could not start.
@@ -32,9 +32,15 @@ def check_behaviours(objects: Iterable[Object], script: Iterable[AnyStep]) -> No
             is_of_pod = obj.get("kind") == "Pod" or not text.startswith("metadata.")
             if is_of_pod and not is_known_pod_key(name):
                 raise InvalidScenario(f"{text} ({source})", literal=name.removeprefix(PREFIX))
-            warnings.warn(f"{text} ({source})", UserWarning, stacklevel=5)
         for name, value in pod_settings(obj):
             _check_value(name.removeprefix(PREFIX), value, source)
+
+
+def ignored_behaviours(objects: Iterable[Object], script: Iterable[AnyStep]) -> Iterator[Notice]:
+    """Yield a gap for each behaviour annotation that has no effect."""
+    for obj, source, is_patch in _annotated(objects, script):
+        for name, text in annotation_problems(obj, patch=is_patch):
+            yield Notice("ignored-input", f"{text} ({source})", input=name, of=source)
 
 
 def _check_value(name: str, value: object, source: str) -> None:

@@ -19,7 +19,7 @@ from types import ModuleType
 
 import attrs
 
-from kactors.errors import KactorsError
+from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice
 from kactors.faults.fault import Fault
 from kactors.faults.plan import FaultPlan
@@ -27,7 +27,6 @@ from kactors.interpreter import classes
 from kactors.runtime.user_modules import run_as_module
 from kactors.scenario.earlier_spellings import translated
 from kactors.scenario.errors import BrokenFile, InvalidScenario
-from kactors.scenario.manifest_files import UnrepeatableChart
 from kactors.scenario.places import ORIGINAL, Definition, Places, collected_definitions
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.etcd_steps import EtcdStep
@@ -78,7 +77,7 @@ class LoadedScenario:
         reference: whether runs are compared with those without faults, as the failure in a replay
             file was.
         description: the description in a YAML file; None for a Python file.
-        warnings: a sentence for each chart that renders differently each time.
+        warnings: the notices of its loading, such as about files and fields that were ignored.
     """
 
     path: Path
@@ -188,8 +187,7 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
     Raises:
         BrokenFile: the file cannot be read, or contains no valid scenario.
     """
-    with warnings.catch_warnings(record=True) as caught, collected_definitions() as definitions:
-        warnings.simplefilter("always", UnrepeatableChart)
+    with collected_notices() as notices, collected_definitions() as definitions:
         loaded = _load(path, images, text)
     python = None if loaded.description is not None else (split_selector(path)[0], loaded.source)
     if python is not None:
@@ -200,11 +198,25 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
     loaded = attrs.evolve(loaded, scenario=attrs.evolve(loaded.scenario, places=places))
     if loaded.seed is not None:
         loaded = attrs.evolve(loaded, scenario=loaded.scenario.as_saved(loaded.seed))
-    own = [one.message.args[0] for one in caught if isinstance(one.message, UnrepeatableChart)]
-    for other in caught:
-        if other.category is not UnrepeatableChart:
-            warnings.showwarning(other.message, other.category, other.filename, other.lineno)
-    return attrs.evolve(loaded, warnings=tuple(dict.fromkeys(own)))
+    if loaded.build and isinstance(plan := loaded.scenario.faults, FaultPlan):
+        # A search may have drawn the faults of a replay file, so they count as one.
+        saved = attrs.evolve(loaded.scenario, fault_groups=(plan.faults,))
+        loaded = attrs.evolve(loaded, scenario=saved)
+    return attrs.evolve(loaded, warnings=tuple(dict.fromkeys(notices)))
+
+
+@contextmanager
+def collected_notices() -> Iterator[list[Notice]]:
+    """Collect the notices of the enclosed code's Python warnings, and show its other warnings."""
+    notices: list[Notice] = []
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always", UntestedWarning)
+        yield notices
+    for one in caught:
+        own = [text for text in getattr(one.message, "args", ()) if isinstance(text, Notice)]
+        notices += own
+        if not own:
+            warnings.showwarning(one.message, one.category, one.filename, one.lineno)
 
 
 def load_scenario(path: str | Path) -> Scenario:

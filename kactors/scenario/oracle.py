@@ -45,8 +45,9 @@ class Scene:
         core: the hosts that must be well in the end; others may stay broken for good. It is drawn
             when the cluster has come up.
         operations: the operations of API clients so far.
-        limits_met: warnings about checks that could not be completed.
+        limits_met: notices about checks that could not be completed.
         evidence: what the checks need for a pass.
+        must_settle: whether a cluster that does not settle in the end is a violation.
     """
 
     cluster: "SimulatedCluster"
@@ -56,6 +57,7 @@ class Scene:
     operations: list[Operation] = attrs.field(factory=list)
     limits_met: list[Notice] = attrs.field(factory=list)
     evidence: list[Evidence] = attrs.field(factory=list)
+    must_settle: bool = True
 
     @property
     def now_ns(self) -> int:

@@ -12,7 +12,7 @@ from kactors.evidence.notice import Notice
 from kactors.evidence.trace import Recorder, write_lines
 from kactors.scenario.campaigns.seed_runs import run_of
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.loader import LoadedScenario
+from kactors.scenario.loader import LoadedScenario, collected_notices
 from kactors.scenario.replay import replay_source
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -34,13 +34,14 @@ def with_fault_plan(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, 
     """
     scenario = loaded.scenario
     try:
-        fault_file = read_fault_file(
-            text, scenario.hosts, scenario.chaos_s, scenario.topology.zones
-        )
-        changed = attrs.evolve(scenario, faults=fault_file.plan)
+        with collected_notices() as notices:
+            fault_file = read_fault_file(
+                text, scenario.hosts, scenario.chaos_s, scenario.topology.zones
+            )
+        changed = attrs.evolve(scenario, faults=fault_file.plan, fault_groups=fault_file.groups)
     except KactorsError as problem:
         raise InvalidScenario(f"--fault-plan: {problem}") from problem
-    return attrs.evolve(loaded, scenario=changed), left_out_warnings(fault_file)
+    return attrs.evolve(loaded, scenario=changed), [*notices, *left_out_warnings(fault_file)]
 
 
 def keep_violations(runner: Runner, environment: RunEnvironment) -> bool:
@@ -56,7 +57,7 @@ def keep_violations(runner: Runner, environment: RunEnvironment) -> bool:
 
 def _run_so_far(environment: RunEnvironment) -> Run:
     name, first = environment.scenario.name, environment.new_violations[0]
-    finding = first.finding.within(scenario=name)
+    finding = first.finding_in(name)
     return Run(scenario=name, seed=environment.seed, signature=first.signature, text=finding)
 
 

@@ -20,7 +20,7 @@ Terms:
 """
 
 import os
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from itertools import pairwise
 from typing import Any, Final, Literal
 
@@ -43,6 +43,7 @@ from kactors.cluster.custom_controllers import (
 from kactors.cluster.topology import Topology
 from kactors.faults.checks import as_call
 from kactors.faults.errors import InvalidFaultError, UnknownHostError
+from kactors.faults.fault import Fault
 from kactors.faults.network_fault import NetworkFault
 from kactors.faults.plan import FaultPlan
 from kactors.interpreter import classes
@@ -68,7 +69,6 @@ lazy from kactors.scenario.zones import (
     can_grow,
     condition_of_hosts,
     for_each_host,
-    initial_plan,
     names_nodes_of,
     zones_of,
 )
@@ -208,6 +208,8 @@ class Scenario:
             asked for ``fast``; `drawn` sets it.
         replaced_zones: the zones that steps, calls or goals have named in a cluster with an
             autoscaler; `drawn` sets it when it replaces them by their initial nodes.
+        fault_groups: the faults that stand for one that the user has written, such as those of the
+            hosts of a zone. A group is tested if one of its faults has an effect.
         places: the files and lines that define its parts, for reports; loading a file sets it.
 
     Raises:
@@ -263,6 +265,7 @@ class Scenario:
     is_drawn: bool = attrs.field(default=False, repr=False, eq=False)
     exact_because: str = attrs.field(default="", repr=False, eq=False)
     replaced_zones: tuple[str, ...] = attrs.field(default=(), repr=False, eq=False)
+    fault_groups: tuple[tuple[Fault, ...], ...] = attrs.field(default=(), repr=False, eq=False)
     places: Places = attrs.field(factory=Places, repr=False, eq=False)
 
     def __attrs_post_init__(self) -> None:
@@ -411,7 +414,7 @@ class Scenario:
             "calls": targets.calls,
         }
         if isinstance(self.faults, FaultPlan):
-            fields["faults"] = targets.plan(self.faults)
+            fields |= self._expanded_faults(targets.plan)
         return self._changed(fields)
 
     def _zones_as_hosts(self) -> dict[str, Any]:
@@ -444,8 +447,19 @@ class Scenario:
             if named_zones:  # none are left when `drawn` comes here the second time
                 fields["replaced_zones"] = named_zones
         elif isinstance(self.faults, FaultPlan):
-            fields["faults"] = initial_plan(self)
+            zones = zones_of(topology, self.hosts)
+            fields |= self._expanded_faults(lambda plan: plan.of_hosts(zones))
         return self._changed(fields)
+
+    def _expanded_faults(self, expand: Callable[[FaultPlan], FaultPlan]) -> dict[str, Any]:
+        """Return the plan and its groups after a change that may turn one fault into several."""
+        plan = expand(self.plan)
+        if plan == self.plan:
+            return {}
+        grouped = {fault for group in self.fault_groups for fault in group}
+        single = ((fault,) for fault in self.plan if fault not in grouped)
+        groups = (expand(FaultPlan(group)).faults for group in (*self.fault_groups, *single))
+        return {"faults": plan, "fault_groups": tuple(group for group in groups if group[1:])}
 
     # The checks below raise `InvalidScenario`. Its ``literal`` is the offending text, by which the
     # error message finds the line in the user's file.

@@ -11,6 +11,8 @@ from typing import Any
 from kactors.api.behaviour_annotations import PREFIX
 from kactors.api.objects import Object, field
 from kactors.api.schema.types import definition
+from kactors.errors import UntestedWarning
+from kactors.evidence.notice import Notice
 
 _PORT = 8080
 _MOUNT, _DEVICE = ("volumeMounts", "mountPath"), ("volumeDevices", "devicePath")
@@ -146,6 +148,11 @@ def daemon_set(
     return _workload_manifest("DaemonSet", name, {}, template, spec)
 
 
+def _warn_of_ignored_fields(workload: str, text: str) -> None:
+    gap = Notice("ignored-input", text, input="pod-fields", of=workload)
+    warnings.warn(UntestedWarning(gap), stacklevel=4)
+
+
 def _template_of(
     name: str, image: str, behaviour: Any, container: Any, spec: Object, **pod: Any
 ) -> Any:
@@ -162,7 +169,7 @@ def _template_of(
     if "template" in spec:
         if image or behaviour or container or of_container or of_pod or labels or annotations:
             text = f"the fields of the pods and containers of {name} are ignored"
-            warnings.warn(f"{text}: set them in its template", UserWarning, stacklevel=3)
+            _warn_of_ignored_fields(name, f"{text}: set them in its template")
         return spec.pop("template")
     # Of the fields that both have, only resources are usually meant for the container.
     if "restartPolicy" in of_container:
@@ -178,7 +185,7 @@ def _template_of(
     container = of_container | (container or {})
     if "containers" in of_pod and (image or any(container.values())):
         text = f"the fields of the container of {name} are ignored: set them in its containers"
-        warnings.warn(text, UserWarning, stacklevel=3)
+        _warn_of_ignored_fields(name, text)
     template = pod_template(
         name,
         image,

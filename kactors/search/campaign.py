@@ -27,6 +27,8 @@ from kactors.system.signals import uninterrupted
 
 #: The number of a failure's seeds that a terminal shows.
 _SEEDS_SHOWN: Final = 20
+#: In fewer runs, as in a replay, all faults of a target may miss it by chance.
+_RUNS_MIN: Final = 3
 
 
 @classes.frozen
@@ -202,18 +204,19 @@ class Campaign:
         return new[0] if new else None
 
     def _with_missed_roles(self, coverage: Coverage) -> Coverage:
-        """Return a coverage with a warning for each role that no fault has struck so far.
+        """Return a coverage with a gap for each role or other target that no fault has struck.
 
         `Coverage.combined` would take a run whose faults do not name a role for a test of it.
         """
         untested = {key: text for key, text in coverage.untested.items() if key not in self.roles}
+        case = "drawn" if self.runs < _RUNS_MIN else ""
         for role, started in sorted(self.roles.items()):
             if not started:
                 text = (
-                    f"no fault of {role!r} ever started: make more runs, or longer ones (--runs, "
-                    "or a scenario's chaos_s)"
+                    f"no fault of {role!r} ever started: check that name, or make more runs or "
+                    "longer ones"
                 )
-                untested[role] = Notice("fault-never-started", text, fault=role)
+                untested[role] = Notice("fault-never-started", text, case=case, fault=role)
         return attrs.evolve(coverage, untested=untested)
 
     def failures_of(self, run: Run) -> list[Failure]:

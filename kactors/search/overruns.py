@@ -29,7 +29,7 @@ _LOOK_S: Final = 0.5
 
 
 def cut_off_text(activity: str, problem: TimeUp) -> Notice:
-    """Return a warning about work that a limit has ended, with the user's line if there is one."""
+    """Return a gap for work that a limit has ended, with the user's line if there is one."""
     line = users_line(problem)
     place = f" (in {line})" if line else ""
     return Notice("cut-off", f"the time limit cut off {activity}{place}: {MORE_TIME}")
@@ -43,8 +43,9 @@ def in_time(runner: Runner, activity: str) -> Iterator[None]:
             yield
     except TimeUp as problem:
         runner.out_of_time = True
-        if (text := cut_off_text(activity, problem)) not in runner.skipped:
-            runner.skipped.append(text)
+        warning = cut_off_text(activity, problem).in_case("limit")
+        if warning not in runner.skipped:
+            runner.skipped.append(warning)
     except KeyboardInterrupt:
         runner.interrupted = True
         runner.display.say(f"Interrupted: {activity} was not finished.")

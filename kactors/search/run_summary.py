@@ -17,8 +17,9 @@ from kactors.evidence.verdict import (
     Evidence,
     fault_took_effect,
 )
-from kactors.faults.fault import SYMBOL, Fault
+from kactors.faults.fault import Fault
 from kactors.faults.injector import Counts, Injector, started_injectors
+from kactors.faults.reasons import finds_no_target, unchecked_targets
 from kactors.interpreter import classes
 from kactors.search.cpu_limit import endless_loops_end
 from kactors.search.subject import Subject, findings_of, plus
@@ -49,7 +50,7 @@ class Run:
         source: the source of the replay file; empty without a failure.
         virtual_s, wall_s: the virtual duration, and the real one.
         faults, probes: the results of the faults, and the hits of probes, by name.
-        roles: the number of faults that started, for each role that a fault has named.
+        roles: the number of faults that started, for each role or actor that a fault has named.
         availability: the availability of Services and of the API.
         sums: further numbers, by name, of which a campaign has the sum.
         coverage: what the run has tested.
@@ -153,7 +154,7 @@ def run_schedules(
 
 
 def _with_empty_plan(run: Run) -> Run:
-    """Add a warning, which `Coverage.combined` keeps only if every passing run has it."""
+    """Add a gap, which `Coverage.combined` keeps only if every passing run has it."""
     text = (
         "no run that passed had a fault, because each injected an empty plan: "
         "let your Subject put faults in the plans that it injects"
@@ -229,12 +230,14 @@ def fault_evidence(faults: Mapping[str, Counts]) -> tuple[Evidence, ...]:
 def _effects(
     injectors: Sequence[Injector], planned: Sequence[object]
 ) -> tuple[dict[str, Counts], dict[str, int]]:
-    """Return the counts of a run's faults by kind, and the number of started ones by role."""
+    """Return the counts of a run's faults by kind, and the number of started ones by target."""
     if not injectors:
         kinds = Counter(item.kind for item in planned if isinstance(item, Fault))
         return {kind: Counts(count, 0, 0) for kind, count in kinds.items()}, {}
     counts: dict[str, Counts] = reduce(plus, (injector.counts() for injector in injectors))
     missed = [entry for injector in injectors for entry in injector.without_effect()]
-    named = Counter(name for injector in injectors for f in injector.plan for name in f.hosts())
-    named.subtract(name for entry in missed if not entry.began for name in entry.fault.hosts())
-    return counts, {name: started for name, started in named.items() if name.startswith(SYMBOL)}
+    faults = (fault for injector in injectors for fault in injector.plan)
+    started = Counter(name for fault in faults for name in unchecked_targets(fault))
+    unstarted = (entry.fault for entry in missed if not entry.began or finds_no_target(entry))
+    started.subtract(name for fault in unstarted for name in unchecked_targets(fault))
+    return counts, dict(started)

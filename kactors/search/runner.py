@@ -117,9 +117,8 @@ class Runner(Limits):
         shrinking_cut_short: whether Ctrl-C or the time limit has ended the shrinking of a failure,
             which looks for a simpler run with the same failure.
         lost: the group and the number of each run that has no result because its worker died.
-        cut_off: warnings about the runs that a limit has ended, and that may be endless. They make
-            the search inconclusive.
-        skipped: warnings about other work that the time limit has prevented.
+        cut_off: a gap for each run that a limit has ended, and that may be endless.
+        skipped: notices about other work that the time limit has prevented.
         campaign: the results so far, for a command that is ended before it has reported them.
         has_stopped: whether the search has stopped at a failure, with runs left.
     """
@@ -196,7 +195,7 @@ class Runner(Limits):
                 self.cut_off.append(Notice("cut-off", text))
             else:
                 # No run of this subject has finished, so its runs may simply be slow.
-                self.skipped.append(Notice("cut-off", text))
+                self.skipped.append(Notice("cut-off", text, case="limit"))
         if ordinary_runs and self.names_uncounted:
             names = listed(ordinary_runs, 3)
             self.display.say(f"Not counted, because the time limit came first: {names}")
@@ -364,7 +363,7 @@ class Runner(Limits):
         """Return the verdict of the search.
 
         Args:
-            warnings: further parts that were not tested.
+            warnings: further gaps and warnings.
             evidence: what the search as a whole needs for a pass.
         """
         # After a failure, it does not matter that further runs were left out.
@@ -383,7 +382,7 @@ class Runner(Limits):
         )
 
     def missing(self) -> list[Notice]:
-        """Return warnings about the work that a limit has ended, and about lost runs."""
+        """Return notices about the work that a limit has ended, and about lost runs."""
         warnings = [*self.skipped, *self.cut_off]
         if runs := listed((group.run_name(number) for group, number in self.lost), 3):
             text = (
@@ -401,7 +400,7 @@ class Runner(Limits):
                 f"the time limit ended the search after {runs:,} of {self.wanted:,} runs: "
                 f"{MORE_TIME}, or ask for fewer runs"
             )
-            return (Notice("runs-left", text),)
+            return (Notice("runs-left", text, case="limit"),)
         return ()
 
 

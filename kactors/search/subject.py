@@ -46,8 +46,8 @@ class SubjectOutcome(Protocol):
     * ``virtual_s``: the duration of the run in virtual seconds.
     * ``faults``: a `kactors.faults.injector.Counts` for each kind of fault. By default, the faults
       of the plans that the run has injected are counted.
-    * ``limits``: sentences about what was not tested, which become warnings, such as those of
-      ``Simulation.limits_met``.
+    * ``limits``: sentences about what was not tested, which become warnings; those of
+      ``Simulation.limits_met`` keep their kind.
     * ``coverage``: a whole `kactors.evidence.verdict.Coverage`, for an outcome that knows more
       about what it has tested.
     * ``probes``: the number of times that the run has reached each interesting state, by name.

@@ -250,7 +250,7 @@ def _coverage_of_hunt(campaign: Campaign, coverage: Coverage) -> Coverage:
             "every run had an accepted violation, so what comes after it may be untested: "
             "fix that violation to test the rest"
         )
-        warning = Notice("check-incomplete", text, check="after-accepted")
+        warning = Notice("check-incomplete", text, case="accepted", check="after-accepted")
         coverage = attrs.evolve(coverage, limits=(*coverage.limits, warning))
     return coverage.requiring(*fault_evidence(campaign.faults))
 
@@ -342,8 +342,9 @@ def untested_faults(campaign: Campaign, kinds: Sequence[str] | None = None) -> l
     if campaign.new_failures or not campaign.runs or not campaign.complete:
         return []
     text = "this kind of fault never had an effect, so it was not tested"
+    advice = "Make more runs (--runs)"
     return [
-        Notice("fault-without-effect", f"{text}: {kind}. Make more runs (--runs)", fault=kind)
+        Notice("fault-without-effect", f"{text}: {kind}. {advice}", case="drawn", fault=kind)
         for kind in kinds
     ]
 
@@ -363,10 +364,12 @@ def failures_text(campaign: Campaign) -> str:
 
 
 def verdict_text(judgement: Judgement, result: str) -> str:
-    """Return the beginning of a hunt's output: its result, and directly below it the warnings.
+    """Return the beginning of a hunt's output: its result, and directly below it the remarks.
 
     Args:
         result: the sentence for a pass, or the description of the failure.
     """
-    headline = judgement.headline if judgement.reason else result
+    # The result describes the runs, so it would read as a pass if none of them has the finding.
+    has_only_remarks = judgement.findings and judgement.findings == judgement.remarked_findings
+    headline = judgement.headline if judgement.reason or has_only_remarks else result
     return "\n".join((headline, *judgement.warning_lines()))

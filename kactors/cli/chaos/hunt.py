@@ -93,7 +93,7 @@ def hunt(
       0  every run passed
       1  a run failed
       2  usage error, or an invalid file
-      3  inconclusive: nothing was tested, runs are missing, or the hunt was interrupted
+      3  inconclusive: a part was not tested, runs are missing, or the hunt was interrupted
     """
     if any(map(names_subject, paths)):
         keep_going = settings.pop("keep_going")

@@ -102,7 +102,7 @@ def replay(
       0  the run passed
       1  the run failed
       2  usage error, or an invalid file
-      3  inconclusive: nothing was tested, or the run was interrupted
+      3  inconclusive: a part was not tested, or the run was interrupted
     """
     if saved := saved_failure_in(Path(source), subject):
         refuse_given(["folder", "images", "keep_going", "pods"], "is only for scenarios")

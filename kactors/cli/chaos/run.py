@@ -172,7 +172,7 @@ def run(
       0  the run passed
       1  the run failed
       2  usage error, or an invalid file; or the faults of --fault-plan hit nothing
-      3  inconclusive: nothing was tested, or Ctrl-C or --max-time ended the run
+      3  inconclusive: a part was not tested, or Ctrl-C or --max-time ended the run
     """
     run_if_release(context, scenario, acceptance=acceptance)
 
@@ -210,6 +210,7 @@ def run(
                 Notice(
                     "ignored-input",
                     f"{option} has no effect with --live: leave it out",
+                    case="" if option in {"--paranoid", "--reference"} else "tuning",
                     input=option,
                 )
                 for option in unused

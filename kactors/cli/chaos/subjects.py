@@ -16,15 +16,14 @@ from kactors.cli.main import inconclusive_if_interrupted
 from kactors.console.plain_text import counted
 from kactors.console.terminal_text import shell_command
 from kactors.evidence.supervision_log import quiet_supervisors
-from kactors.evidence.verdict import Coverage, judge
 lazy from kactors.search import Subject
 lazy from kactors.search.overruns import in_time
 lazy from kactors.search.python_source import PythonSource
 lazy from kactors.search.replay_file import SubjectSource
-lazy from kactors.search.subject import findings_of
 lazy from kactors.search.subject_hunt import (
     SubjectHunt,
     failures_text,
+    run_alone,
     untested_faults,
     verdict_text,
 )
@@ -103,12 +102,11 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
         source = PythonSource(make, search.faults)
         if replay is not None:
             subject = source.subject()
-            outcome = subject.run(subject.draw(search.seed, replay))
-            echo(source.explain(outcome.schedule, outcome).text)
-            findings = findings_of(subject, outcome).values()
-            context.exit(
-                judge(Coverage(), findings=findings, acceptance=search.acceptance).exit_status
-            )
+            schedule = subject.draw(search.seed, replay)
+            campaign, outcome = run_alone(subject, schedule, replay, search.acceptance)
+            judgement = search.runner.judge(campaign)
+            echo(verdict_text(judgement, source.explain(outcome.schedule, outcome).text))
+            context.exit(judgement.exit_status)
         context.with_resource(quiet_supervisors())  # only a replay shows the crashes of actors
 
         def command_of(number: int) -> str:

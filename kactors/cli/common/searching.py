@@ -78,7 +78,7 @@ class Search:
         junit: the file for the result as JUnit XML.
         report: the file for the result as an HTML page.
         strict: whether a warning makes the verdict inconclusive.
-        acceptance: the known failures and warnings of ``--accept``, which do not count.
+        acceptance: the known findings, gaps and warnings of ``--accept``, which do not count.
         runner: makes the runs on the workers, within the time limit.
         files: saves the replay files.
     """
@@ -171,7 +171,7 @@ class Search:
 
         Args:
             problem: the exception that has ended the work.
-            activity: the work that the time limit has cut off, for the warning.
+            activity: the work that the time limit has cut off, for the gap.
         """
         runner = self.runner
         campaign = runner.campaign or Campaign()
@@ -186,7 +186,8 @@ class Search:
             runner.skipped.append(Notice("runs-lost", str(problem)))
         judgement = runner.judge(campaign)
         if not self._has_written:  # a complete result is not replaced by this brief one
-            lines = (judgement.headline, *judgement.warning_lines(), *judgement.findings)
+            failures = (one for one in judgement.findings if one not in judgement.remarked_findings)
+            lines = (judgement.headline, *judgement.warning_lines(), *failures)
             text = "\n".join(lines) + failures_text(campaign)
             if campaign.runs:
                 body = campaign.as_json(runner.wall_s) | judgement.as_json()

@@ -23,7 +23,7 @@ class Gone(Predicate):
         name: the name of the object; any by default.
         namespace: that of the object, or else ``default``; ignored for cluster-scoped kinds.
         may_never_exist: whether it is expected that the object is never created. Otherwise kactors
-            assumes that its name is misspelled, and warns.
+            assumes that its name is misspelled, and reports a gap.
     """
 
     kind: str

@@ -39,8 +39,8 @@ class Always(_Goal):
         name: the name in reports.
         predicate: the condition.
         after: the time from which it must hold.
-        until: the time until which it must hold; by default the end of the run.
-        baseline: whether it is meant to end before the first fault or step, without a warning.
+        until: the time until which it must hold, and the run goes on; by default its end.
+        baseline: whether it is meant to end before the first fault or step, which is else a gap.
 
     Raises:
         InvalidScenario: ``predicate`` is not a `Predicate`, or ``until`` is before ``after``.
@@ -88,7 +88,7 @@ class Eventually(_Goal):
         predicate: the condition.
         within: the deadline, in seconds after ``after``; by default the end of the run.
         after: the time from which it is evaluated.
-        baseline: whether it is meant to be met before the first fault or step, without a warning.
+        baseline: whether it is meant to be met before the first fault or step, which is else a gap.
 
     Raises:
         InvalidScenario: ``predicate`` is not a `Predicate`.

@@ -62,7 +62,7 @@ class Predicate(ABC):
     def unmatched(self, view: View) -> str:
         """Describe the objects of the predicate that never existed in the run; empty if all did.
 
-        The text becomes a warning, such as "no Deployment ``wbe``; did you mean ``web``?".
+        The text becomes a gap, such as "no Deployment ``wbe``; did you mean ``web``?".
         """
         del view
         return ""

@@ -13,6 +13,7 @@ import attrs
 from kactors.console.terminal_text import printable
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
 from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage
 from kactors.scenario.detail import for_hunt, with_detail
 from kactors.scenario.loader import LoadedScenario, load, located
 from kactors.scenario.oracles.end_state import SameEnd
@@ -156,7 +157,9 @@ def of_file(outcome: Outcome, loaded: LoadedScenario) -> Outcome:
     if any(violation.by == SameEnd.name for violation in outcome.violations):
         token = attrs.evolve(Token.parse(outcome.replay), reference=True)
         outcome = attrs.evolve(outcome, replay=str(token))
-    if outcome.verdict == "held" and _only_starts(loaded.scenario, outcome):
+    # A replay file may be about a failure of the start, which needs neither a goal nor a fault.
+    has_passed = not (outcome.new_violations or outcome.interrupted)
+    if has_passed and not loaded.build and _only_starts(loaded.scenario, outcome):
         text = (
             "the scenario has no goal, fault or step, so it shows only that its workload starts: "
             "add `goals`, `faults` or a `script`"
@@ -185,6 +188,15 @@ def further_signature(source: str) -> str:
     with suppress(ValueError):  # the file may have been edited
         return str(json.loads(mark[1])) if mark else ""
     return ""
+
+
+def _coverage_for_hunt(outcome: Outcome) -> Coverage:
+    """Return the coverage of a run with what one seed may lack, but not all seeds of a hunt."""
+    untested = {
+        key: notice.in_case("") if notice and notice.code == "step-unfinished" else notice
+        for key, notice in outcome.coverage.untested.items()
+    }
+    return attrs.evolve(outcome.coverage, untested=untested).requiring(*outcome.fault_evidence)
 
 
 def run_of(loaded: LoadedScenario, outcome: Outcome) -> Run:
@@ -219,7 +231,7 @@ def run_of(loaded: LoadedScenario, outcome: Outcome) -> Run:
         probes=outcome.probes,
         availability=tuple(outcome.timeline.availability),
         why=first.why,
-        coverage=outcome.coverage.requiring(*outcome.fault_evidence),
+        coverage=_coverage_for_hunt(outcome),
         size=(len(outcome.scenario.plan),),
         detail=f"{outcome.detail}, lean" if outcome.lean else outcome.detail,
         exact_because=outcome.scenario.exact_because,

@@ -46,6 +46,7 @@ from kactors.scenario.chaos_manifests.values import (
     seconds,
     whole,
 )
+from kactors.scenario.omissions import Harmless
 from kactors.transport.latency import Constant, Uniform
 
 Spec = Mapping[str, Any]
@@ -273,9 +274,9 @@ def io_chaos(
         raise InvalidManifest("action latency needs a delay")
     is_partial = share < 1 or spec.get("methods")
     if is_partial and action == "latency":
-        yield "percent, methods: with action latency all operations take longer"
+        yield Harmless("percent, methods: with action latency all operations take longer")
     if is_partial and action == "fault" and errno == _ENOSPC:
-        yield "percent, methods: with errno 28 the disk is full for all writes"
+        yield Harmless("percent, methods: with errno 28 the disk is full for all writes")
     for name in disk_hosts(sources):
         if action == "latency":
             yield slow_disk(name, seconds(spec["delay"]), span)

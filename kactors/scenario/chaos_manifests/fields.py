@@ -11,6 +11,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.scenario.chaos_manifests.values import InvalidManifest
+from kactors.scenario.omissions import Harmless, prefixed
 
 
 @attrs.frozen
@@ -32,6 +33,12 @@ class Use:
 
 
 def _ignored_field(text: str, *silent: str) -> Use:
+    """Return the use of a field without which a pass is still right."""
+    return Use(Harmless(text), acts=False, silent=silent)
+
+
+def _untested_field(text: str, *silent: str) -> Use:
+    """Return the use of a field that asks for a fault or a check which a run does not have."""
     return Use(text, acts=False, silent=silent)
 
 
@@ -39,7 +46,7 @@ def _ignored_field(text: str, *silent: str) -> Use:
 _CHANCE: Final = _ignored_field("each message is affected independently", "0")
 _DEVICE: Final = _ignored_field("a host has one device", "eth0")
 _HOST_WIDE: Final = _ignored_field("all containers of the node are affected")
-_ELSEWHERE: Final = _ignored_field(
+_ELSEWHERE: Final = _untested_field(
     "the experiment is for another cluster, so it affects nothing here"
 )
 _HELPERS: Final = _ignored_field("no programs in the cluster inject or manage the faults")
@@ -91,7 +98,7 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
         "bandwidth.minburst": _ignored_field("a link allows no bursts above its rate", "0"),
         "device": _DEVICE,
         "targetDevice": _DEVICE,
-        "externalTargets": _ignored_field("there is nothing outside of the cluster"),
+        "externalTargets": _untested_field("there is nothing outside of the cluster"),
     },
     "PodChaos": {
         "action": Use("`pod-kill`, `pod-failure`, `container-kill`"),
@@ -114,7 +121,7 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
         "methods": Use("`read`, `write`, `flush`, `fsync`; all by default"),
         "percent": Use("share of the operations of `fault` and `mistake`; with `latency` all"),
         "mistake": Use("`BitRot`: reads return a flipped bit"),
-        "attr": _ignored_field("files have no attributes that change"),
+        "attr": _untested_field("files have no attributes that change"),
         "volumePath": _ignored_field("the whole disk of the node is affected"),
         "path": _ignored_field("the whole disk of the node is affected"),
         "containerNames": _HOST_WIDE,
@@ -145,10 +152,12 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
         "deadline": Use("when it ends at the latest"),
         "children": Use("names of templates"),
         "schedule": Use("as the `spec` of a `Schedule`"),
-        "task": _ignored_field("no program is run between experiments"),
-        "conditionalBranches": _ignored_field("without a task there is no result to decide by"),
-        "statusCheck": _ignored_field("goals of the scenario say what must hold"),
-        "abortWithStatusCheck": _ignored_field("goals of the scenario say what must hold", "False"),
+        "task": _untested_field("no program is run between experiments"),
+        "conditionalBranches": _untested_field("without a task there is no result to decide by"),
+        "statusCheck": _untested_field("goals of the scenario say what must hold"),
+        "abortWithStatusCheck": _untested_field(
+            "goals of the scenario say what must hold", "False"
+        ),
     },
 }
 
@@ -205,7 +214,7 @@ LITMUS_VARIABLES: Final[Mapping[str, Use]] = {
     "EPHEMERAL_STORAGE_MEBIBYTES": Use("mebibytes of the node's disk that are filled"),
     "NUMBER_OF_WORKERS": Use("programs that share the disk, 4 by default: `SlowDisk`"),
     "SEQUENCE": _ignored_field("all are affected at the same time", "parallel"),
-    "DESTINATION_IPS": _ignored_field(
+    "DESTINATION_IPS": _untested_field(
         "addresses are those of another cluster: give DESTINATION_HOSTS"
     ),
     "DESTINATION_PORTS": _ignored_field("traffic to all ports is affected"),
@@ -227,9 +236,9 @@ LITMUS_VARIABLES: Final[Mapping[str, Use]] = {
     "FILESYSTEM_UTILIZATION_PERCENTAGE": _DISK_SPACE,
     "FILESYSTEM_UTILIZATION_BYTES": _DISK_SPACE,
     "VOLUME_MOUNT_PATH": _ignored_field("the whole disk of the node is affected"),
-    "CPU": _ignored_field("only the disk is loaded"),
-    "CPU_CORES": _ignored_field("only the disk is loaded", "0"),
-    "VM_WORKERS": _ignored_field("only the disk is loaded"),
+    "CPU": _untested_field("only the disk is loaded"),
+    "CPU_CORES": _untested_field("only the disk is loaded", "0"),
+    "VM_WORKERS": _untested_field("only the disk is loaded"),
     "RANDOMNESS": _ignored_field("intervals have their given length", "false"),
     "TARGET_NODE_IP": _HELPERS,
     "REBOOT_COMMAND": _HELPERS,
@@ -267,7 +276,7 @@ def notes(uses: Mapping[str, Use], spec: Mapping[str, Any], prefix: str) -> Iter
         if not use.acts and str(value) not in use.silent:
             reasons.setdefault(use.text, []).append(path)
     for reason, paths in reasons.items():
-        yield f"{', '.join(paths)}: {reason}"
+        yield prefixed(", ".join(paths), reason)
 
 
 def _leaves(

@@ -40,6 +40,7 @@ from kactors.scenario.chaos_manifests.values import (
     percentage,
     whole,
 )
+from kactors.scenario.omissions import Harmless
 
 Values = Mapping[str, str]
 _SIZE: Final = re.compile(r"(\d+)(kb|mb|gb|b)?", re.IGNORECASE)
@@ -98,7 +99,9 @@ def _network_translator(action: str, field: str, variable: str, unit: str = "") 
 def _partition_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
     policy = experiment.values["POLICY_TYPES"].lower()
     if policy in _SIDES:
-        yield f"that POLICY_TYPES {policy} lets replies pass: here they are lost, which is harsher"
+        yield Harmless(
+            f"that POLICY_TYPES {policy} lets replies pass: here they are lost, which is harsher"
+        )
     spec = {"action": "partition", "direction": _SIDES.get(policy, "both")}
     for fault in network_chaos(spec, experiment.selection, experiment.targets, span):
         # Litmus creates a NetworkPolicy, which never blocks the pod's own node.
@@ -133,7 +136,7 @@ def _in_rounds(
         if not selection.pods:
             yield from pod_chaos({"action": "pod-kill"}, selection, None, Span(start_s, interval))
     if span.length_s > interval:
-        yield (
+        yield Harmless(
             "the wait for the pods to recover after each round: here a round begins every "
             f"{interval} s, which is harsher if they need longer to start"
         )
@@ -227,18 +230,24 @@ def experiment(
     for variable, value in values.items():
         if ("_PERC" in variable or variable == "CHAOS_INTERVAL") and _RANGE.fullmatch(value):
             variables[variable] = value.partition("-")[2]
-            left_out.append(f"{variable} {value}: the upper limit is taken, not a random value")
+            left_out.append(
+                Harmless(f"{variable} {value}: the upper limit is taken, not a random value")
+            )
     if name.startswith("node-"):
         selection = _nodes(engine, variables, hosts, namespace)
     else:
         everywhere = name == "pod-network-partition"  # a NetworkPolicy is for all such pods
         selection = _pods(engine, variables, hosts, namespace, everywhere=everywhere)
     if "NODE_LABEL" in values and values.get("NODES_AFFECTED_PERC", "0") not in {"0", "100"}:
-        left_out.append("NODES_AFFECTED_PERC: with NODE_LABEL it is a share of the nodes' pods")
+        left_out.append(
+            Harmless("NODES_AFFECTED_PERC: with NODE_LABEL it is a share of the nodes' pods")
+        )
     if "|" in values.get("DESTINATION_HOSTS", ""):
-        left_out.append("the ports in DESTINATION_HOSTS: traffic to all ports is affected")
+        left_out.append(
+            Harmless("the ports in DESTINATION_HOSTS: traffic to all ports is affected")
+        )
     if variables.get("TARGET_CONTAINER") and name != "container-kill":
-        left_out.append("TARGET_CONTAINER: all containers are affected")
+        left_out.append(Harmless("TARGET_CONTAINER: all containers are affected"))
     if not name.startswith("node-") and not selection.pods:
         left_out += hosts.whole_hosts_note(selection)
     targets, unknown = _destinations(variables, hosts, namespace)

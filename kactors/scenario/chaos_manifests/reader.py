@@ -10,6 +10,7 @@ import attrs
 from kactors.api.cron_schedule import MalformedSchedule, parse_schedule
 from kactors.api.manifests import MalformedManifest, manifest_entries
 from kactors.api.other_tools import other_tool_advice
+from kactors.api.registry import REGISTRY
 from kactors.evidence.notice import Notice
 from kactors.faults import FaultPlan, from_yaml
 from kactors.faults.errors import InvalidFaultError
@@ -19,6 +20,7 @@ from kactors.scenario.chaos_manifests.fields import CHAOS_MESH, LITMUS, LITMUS_V
 from kactors.scenario.chaos_manifests.litmus import experiment
 from kactors.scenario.chaos_manifests.selection import Hosts
 from kactors.scenario.chaos_manifests.values import InvalidManifest, NoCounterpart, seconds, whole
+from kactors.scenario.omissions import Harmless, notice_of, prefixed
 
 Spec = Mapping[str, Any]
 
@@ -52,21 +54,19 @@ class ChaosPlan:
 
     Attributes:
         ignored: the ignored fields with their manifests, and the reasons.
+        groups: the faults of each experiment, with all its repetitions.
     """
 
     plan: FaultPlan
     ignored: tuple[str, ...]
+    groups: tuple[tuple[Fault, ...], ...] = ()
 
 
 def left_out_warnings(fault_file: ChaosPlan) -> list[Notice]:
-    """Return a warning for each part of the file of ``--fault-plan`` that is ignored."""
+    """Return a notice for each part of the file of ``--fault-plan`` that is ignored."""
+    remedy = "change that in the file of --fault-plan, or remove it"
     return [
-        Notice(
-            "ignored-input",
-            f"left out: {note}; remove it from the file of --fault-plan, or accept this warning",
-            input=note,
-            of="fault-plan",
-        )
+        notice_of(note, f"left out: {note}; {remedy}", of="fault-plan")
         for note in fault_file.ignored
     ]
 
@@ -102,7 +102,8 @@ def read_chaos_manifests(text: str, hosts: Sequence[str], until_s: float) -> Cha
         raise InvalidManifest(
             f"nothing would be affected: {why}. Change the experiments, or give other ones"
         )
-    return ChaosPlan(FaultPlan(tuple(reader.faults)), tuple(reader.ignored))
+    groups = tuple(map(tuple, reader.groups.values()))
+    return ChaosPlan(FaultPlan(tuple(reader.faults)), tuple(reader.ignored), groups)
 
 
 def read_fault_file(
@@ -131,6 +132,7 @@ class _Reader:
 
     def __init__(self, hosts: Hosts, until_s: float) -> None:
         self.faults: list[Fault] = []
+        self.groups: dict[str, list[Fault]] = {}
         self.ignored: dict[str, None] = {}
         self._hosts = hosts
         self._until_s = until_s
@@ -153,13 +155,16 @@ class _Reader:
         if kind not in _KINDS or group not in _GROUPS:
             is_known = group in _GROUPS[1:] or (not group and kind in _OTHER_KINDS)
             why = _NO_EQUIVALENT if is_known else "it is not a kind of Chaos Mesh or Litmus"
-            self._record_ignored(f"kind {kind}: {why}")
+            # Experiments come with their accounts and roles, which a simulation does not need.
+            if REGISTRY.find_kind(str(document.get("apiVersion", "")), kind):
+                why = Harmless(why)
+            self._record_ignored(prefixed(f"kind {kind}", why))
             return
         spec = document.get("spec")
         if not isinstance(spec, Mapping):
             raise InvalidManifest(f"{self._name} has no spec: add one")
         if str((metadata.get("annotations") or {}).get(_PAUSE)).lower() == "true":
-            self._record_ignored(f"it is paused by the annotation {_PAUSE}")
+            self._record_ignored(Harmless(f"it is paused by the annotation {_PAUSE}"))
             return
         try:
             match kind:
@@ -181,11 +186,14 @@ class _Reader:
             raise InvalidManifest(text) from problem
 
     def _record_ignored(self, *texts: str) -> None:
-        self.ignored |= dict.fromkeys(f"{self._name}: {text}" for text in texts)
+        self.ignored |= dict.fromkeys(prefixed(self._name, text) for text in texts)
 
-    def _add_results(self, results: Sequence[Result]) -> None:
+    def _add_results(self, results: Sequence[Result], spec: Spec) -> None:
+        """Add the faults and notes of one round of the experiment with a spec."""
         self._record_ignored(*(result for result in results if isinstance(result, str)))
-        self.faults += [result for result in results if not isinstance(result, str)]
+        faults = [result for result in results if not isinstance(result, str)]
+        self.faults += faults
+        self.groups.setdefault(f"{self._namespace} {self._name} {spec}", []).extend(faults)
 
     def _span(self, subject: str, start_s: float, end_s: float) -> Span | None:
         """Return the part of a period that the run has, if any, and name the rest."""
@@ -225,7 +233,7 @@ class _Reader:
                 targets = self._hosts.selection(target, self._namespace, skip=1)
             results = [*KINDS[kind](spec, sources, targets, span)]
             self._record_ignored(*left_out, *self._hosts.whole_hosts_note(sources))
-            self._add_results(results)
+            self._add_results(results, spec)
         except NoCounterpart as missing:
             self._record_ignored(str(missing))
         return start_s if once else end_s
@@ -333,7 +341,7 @@ class _Reader:
         """Add the experiments of a Litmus engine in sequence."""
         left_out = [*notes(LITMUS, spec, "ChaosEngine")]
         if spec.get("engineState", "active") != "active":
-            self._record_ignored(f"engineState is {spec['engineState']}")
+            self._record_ignored(Harmless(f"engineState is {spec['engineState']}"))
             return
         start_s = 0.0
         for entry in spec.get("experiments") or ():
@@ -341,7 +349,9 @@ class _Reader:
             if inner.get("probe"):
                 self._record_ignored(f"{name}: probe: goals of the scenario say what must hold")
             if unread := [str(key) for key in inner if key not in {"components", "probe"}]:
-                self._record_ignored(f"{name}: {', '.join(unread)}: only components.env is read")
+                self._record_ignored(
+                    Harmless(f"{name}: {', '.join(unread)}: only components.env is read")
+                )
             values = self._defaults.get(name, {}) | self._variables(inner.get("components") or {})
             known = {key: value for key, value in values.items() if key in LITMUS_VARIABLES}
             try:
@@ -354,10 +364,10 @@ class _Reader:
                 continue
             self._record_ignored(*left_out, *notes(LITMUS_VARIABLES, known, "an experiment"))
             if others := [value for value in values if value not in LITMUS_VARIABLES]:
-                text = "the experiments that have a counterpart ignore it"
-                self._record_ignored(f"{', '.join(others)}: {text}")
+                text = Harmless("the experiments that have a counterpart ignore it")
+                self._record_ignored(prefixed(", ".join(others), text))
             self._record_ignored(*parsed.left_out)
-            self._add_results(results)
+            self._add_results(results, entry)
             start_s = begin_s + parsed.length_s + parsed.ramp_s
 
     def _variables(self, components: Spec) -> dict[str, str]:

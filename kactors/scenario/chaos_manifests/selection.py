@@ -21,6 +21,7 @@ from kactors.cluster.pod_query import PodQuery
 from kactors.controllers.endpointslice.zone_hints import CONTROL_PLANE_LABELS
 from kactors.faults.fault import SYMBOL
 from kactors.scenario.chaos_manifests.values import InvalidManifest, whole
+from kactors.scenario.omissions import Harmless
 
 Spec = Mapping[str, Any]
 
@@ -106,7 +107,7 @@ class Hosts:
         return ChaosTargets(hosts, (query,))
 
     def whole_hosts_note(self, targets: ChaosTargets) -> list[str]:
-        """Return a warning if an experiment for pods strikes whole hosts of a cluster instead."""
+        """Return a note if an experiment for pods strikes whole hosts of a cluster instead."""
         if targets.pods or not self.masters:
             return []
         why = (
@@ -114,7 +115,9 @@ class Hosts:
             if set(targets.hosts) <= set(self.masters)
             else "the selector names only nodes"
         )
-        return [f"{why}: all of {', '.join(targets.hosts)} is affected, not individual pods"]
+        return [
+            Harmless(f"{why}: all of {', '.join(targets.hosts)} is affected, not individual pods")
+        ]
 
     def known(self, name: str) -> str:
         """Return the name of an existing host. Raises: `InvalidManifest`, if there is none."""

@@ -23,6 +23,7 @@ from kactors.scenario.assertions.container_predicates import Logged
 from kactors.scenario.assertions.load_predicates import LoadServed, NoOutOfMemory
 from kactors.scenario.assertions.predicates import Predicate, parts_of
 from kactors.scenario.clients import Calls
+from kactors.scenario.omissions import Harmless
 from kactors.scenario.scenario import ROLES, Scenario
 from kactors.scenario.script.etcd_steps import EtcdStep
 from kactors.scenario.script.steps import Apply
@@ -40,6 +41,8 @@ _FIXED: Final = (
     "master_machine",
     "stands_for",
 )
+#: Those of them that decide where pods can run.
+_OF_PLACEMENT: Final = ("pools", "zones", "cloud")
 
 
 def _why_no_fault(fault: Fault, topology: Topology, *, containers: bool) -> str:
@@ -114,15 +117,16 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
         scenario: the scenario, with the faults drawn by its storm.
         containers: whether containers are real, so that Services can be called.
     """
-    left_out = []
+    left_out: list[str] = []
     faults = []
+    of_fault = Harmless if scenario.is_drawn else str  # the user has asked for no single one
     for fault in initial_plan(scenario):
         if why := _why_no_fault(fault, scenario.topology, containers=containers):
-            left_out.append(f"{fault!r}: {why}")
+            left_out.append(of_fault(f"{fault!r}: {why}"))
             continue
         faults.append(fault)
         if why := _what_is_missing(fault, containers=containers):
-            left_out.append(f"the exact effect of {fault!r}: {why}")
+            left_out.append(of_fault(f"the exact effect of {fault!r}: {why}"))
     made = [calls for calls in scenario.calls if containers and _can_be_made(calls, scenario)]
     goals, called = [], [calls.service for calls in made]
     for goal in scenario.goals:
@@ -158,22 +162,28 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
     if containers:
         left_out += _unsupported_calls(scenario, possible)
     else:
-        given = (name for name in ("calls", "images") if getattr(scenario, name))
-        left_out += (f"{name}: they need --runtime containerd" for name in given)
+        # The goals about calls are listed above.
+        given = (("calls", Harmless), ("images", str))
+        left_out += (
+            note(f"{name}: they need --runtime containerd")
+            for name, note in given
+            if getattr(scenario, name)
+        )
     return possible, left_out
 
 
 def _unsupported_calls(scenario: Scenario, possible: Scenario) -> Iterator[str]:
     for calls in scenario.calls:
         if calls not in possible.calls:
-            yield f"{calls!r}: live clients call only TCP ports at the cluster IP of a Service"
+            why = "live clients call only TCP ports at the cluster IP of a Service"
+            yield Harmless(f"{calls!r}: {why}")
     if any(calls.keep_alive for calls in possible.calls):
         yield "keep_alive: live clients open a new connection for each call"
     if any(ADMIN_HOST in calls.hosts for calls in possible.calls):
         yield "calls through a load balancer: live clients call the cluster IP"
     strikes_nodes = not set(possible.plan.hosts()).isdisjoint(scenario.topology.node_names)
     if any(calls.hosts or strikes_nodes for calls in possible.calls):
-        yield "the hosts of calls: all live calls come from n1, and share its faults"
+        yield Harmless("the hosts of calls: all live calls come from n1, and share its faults")
 
 
 def _unsupported_parts(scenario: Scenario) -> Iterator[str]:
@@ -185,4 +195,5 @@ def _unsupported_parts(scenario: Scenario) -> Iterator[str]:
     plain = Topology.of(nodes=scenario.topology.nodes)
     for name in _FIXED:
         if getattr(scenario.topology, name) != getattr(plain, name):
-            yield f"{name} of the topology: a live cluster has its own setting"
+            text = f"{name} of the topology: a live cluster has its own setting"
+            yield text if name in _OF_PLACEMENT else Harmless(text)

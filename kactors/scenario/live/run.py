@@ -29,13 +29,13 @@ from kactors.cluster.live.supervisor import Supervisor, Wanted, supervisor
 from kactors.cluster.live.transports import transport_of
 from kactors.errors import ungrouped
 from kactors.evidence.acceptance import NOTHING_ACCEPTED, Acceptance
-from kactors.evidence.notice import Notice
 from kactors.images import Images, load_images
 from kactors.images.names import full_reference
 from kactors.node.runtime.behaviour import behaviour_of
 from kactors.scenario.live.cluster import LiveCluster
 from kactors.scenario.live.forms import live_scenario, manifests_of, named_resources
 from kactors.scenario.live.target import ClusterTarget
+from kactors.scenario.omissions import notice_of
 from kactors.scenario.oracle import Oracle
 from kactors.scenario.oracles.endpoints import EndpointsMatch
 from kactors.scenario.oracles.identity import OneIdentity
@@ -137,11 +137,8 @@ def run_live(scenario: Scenario, seed: int, options: LiveOptions) -> Outcome:
     for part in (*left_out, *_LEFT_OUT):
         options.without(part)
     warnings = [
-        Notice(
-            "ignored-input",
-            f"left out of the live run: {part}; to test it, run without --live",
-            input=part,
-            of="live-run",
+        notice_of(
+            part, f"left out of the live run: {part}; to test it, run without --live", of="live-run"
         )
         for part in left_out
     ]

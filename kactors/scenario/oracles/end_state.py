@@ -127,7 +127,10 @@ class SameEnd(EndRecorder):
         if self.state is not None and self.references is not None:
             self.differences = self.references.differences(self.state)
         if self.references is not None and (self.state is None or self.references.ends[0] is None):
-            self.scene.limits_met.append(Notice("check-incomplete", _NOT_COMPARED, check=self.name))
+            # A run that had to settle, and has not, passes only if that failure is accepted.
+            case = "accepted" if self.state is None and self.scene.must_settle else ""
+            notice = Notice("check-incomplete", _NOT_COMPARED, case=case, check=self.name)
+            self.scene.limits_met.append(notice)
         lost = [difference.text for difference in self.differences if difference.topic == "data"]
         if lost:
             self.object_to("data was deleted", f"Data was deleted: {_join_first_few(lost)}")

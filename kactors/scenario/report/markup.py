@@ -118,7 +118,7 @@ def verdict_header(
     *,
     findings: Sequence[str] = (),
 ) -> str:
-    """Return the head of a page: the verdict with a title, its warnings, and further markup.
+    """Return the head of a page: the verdict with a title, its remarks, and further markup.
 
     Args:
         answer: the result as one sentence, which stands right below the title.
@@ -128,7 +128,7 @@ def verdict_header(
     verdict = tag("span", f"{mark} {judgement.verdict}", class_="verdict")
     has_reason = judgement.reason and judgement.reason not in answer
     notes = [tag("b", escape(f"Inconclusive, because {judgement.reason}."))] if has_reason else []
-    notes += [escape(f"Warning: {warning.with_id}") for warning in judgement.warnings]
+    notes += [escape(f"{one.kind.capitalize()}: {one.with_id}") for one in judgement.remarks]
     notes += [escape(f"Accepted: {finding.with_id}") for finding in judgement.accepted_findings]
     listed = tag("ul", "".join(tag("li", note) for note in notes), class_="warnings")
     sentence = tag("p", escape(answer), class_="answer") if answer else ""

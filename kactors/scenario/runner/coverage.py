@@ -5,7 +5,7 @@ from fnmatch import fnmatchcase
 from typing import Final
 
 from kactors.api.gated_fields import gated_input
-from kactors.api.meta import labels_of
+from kactors.api.meta import labels_of, name_of
 from kactors.api.objects import field
 from kactors.api.releases import FIELDS_SINCE, later_fields
 from kactors.checking.operation import Operation
@@ -19,6 +19,7 @@ from kactors.faults.injector import Injector, WithoutEffect
 from kactors.faults.reasons import fault_name, why_no_effect, why_not_started, worth_a_warning
 from kactors.faults.services import VolumeFault
 from kactors.faults.when import At
+from kactors.scenario.behaviour_checks import ignored_behaviours
 from kactors.scenario.clients import named_port_problem
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.early_goals import early_goals
@@ -34,7 +35,7 @@ from kactors.scenario.why.fault_periods import fault_text
 lazy from kactors.faults.pod_network import PodNetworkFault
 
 Untested = Iterator[tuple[str, Notice]]
-"""Parts that were not tested: a key that is equal for all seeds, and a warning."""
+"""Parts that were not tested: a key that is equal for all seeds, and a gap or a warning."""
 
 _NAMED_MAX: Final = 4
 
@@ -50,7 +51,7 @@ def coverage_of(
 ) -> Coverage:
     """Return what a run has tested so far.
 
-    A run that has ended early gets no warnings about the parts that it did not reach.
+    A run that has ended early gets no notices about the parts that it did not reach.
 
     Args:
         random_faults: whether a storm has drawn the faults. The user did not ask for any single
@@ -68,7 +69,9 @@ def coverage_of(
         untested |= checker.untested(view, ended_early=early)
     goals = [goal for checker in checkers for goal in checker.goals]
     outcomes = [outcome for checker in checkers for outcome in checker.outcomes()]
-    untested |= early_goals(environment, list(zip(goals, outcomes, strict=True)), test_faults)
+    results = list(zip(goals, outcomes, strict=True))
+    for key, gap in early_goals(environment, results, test_faults):
+        untested[key] = untested.get(key) or gap
     hosts = (*programs, *(program.name for program in environment.scenario.programs))
     silent = [host for host in hosts if not environment.world.network.tcp.stack(host).segments]
     if not early:
@@ -77,7 +80,7 @@ def coverage_of(
             untested |= _untested_faults(environment, missed)
         elif not started:
             text = "the storm started no fault: give a longer chaos_s, or try other seeds"
-            untested["storm"] = Notice("fault-never-started", text, fault="storm")
+            untested["storm"] = Notice("fault-never-started", text, case="drawn", fault="storm")
         untested |= _untested_programs(environment, silent)
     untested |= _unused_images(environment)
     of_faults = lenient_faults(environment, own_faults if random_faults else environment.injectors)
@@ -139,15 +142,34 @@ def _has_struck(missed: WithoutEffect, known: KnownObjects) -> bool:
 
 def _untested_faults(environment: RunEnvironment, missed: Sequence[WithoutEffect]) -> Untested:
     faults = [fault for injector in environment.injectors for fault in injector.plan]
+    reasons = {
+        fault: ("fault-without-effect", reason)
+        for injector in environment.injectors
+        for fault, reason in injector.mistaken().items()
+    }
     for entry in worth_a_warning(missed, faults):
-        fault = entry.fault
-        key, subject = f"fault {fault.key}", f"the fault {fault_text(fault)}"
         if _has_struck(entry, environment.known):
-            text = f"{subject} had no effect: it began, but {why_no_effect(fault)}"
-            yield key, Notice("fault-without-effect", text, fault=fault_name(fault))
+            reason = f"had no effect: it began, but {why_no_effect(entry.fault)}"
+            reasons[entry.fault] = "fault-without-effect", reason
         else:
-            text = f"{subject} never started: {_why_never_started(environment, entry)}"
-            yield key, Notice("fault-never-started", text, fault=fault_name(fault))
+            reason = f"never started: {_why_never_started(environment, entry)}"
+            reasons[entry.fault] = "fault-never-started", reason
+    effective = {fault for fault in faults if fault not in reasons}
+    groups = (group for group in environment.scenario.fault_groups if effective & {*group})
+    in_tested_group = {fault for group in groups for fault in group}
+    for fault, (code, reason) in reasons.items():
+        is_excused = fault in in_tested_group and not _seems_misspelt(fault, environment)
+        text = f"the fault {fault_text(fault)} {reason}"
+        notice = Notice(code, text, case="drawn" if is_excused else "", fault=fault_name(fault))
+        yield f"fault {fault.key}", notice
+
+
+def _seems_misspelt(fault: Fault, environment: RunEnvironment) -> bool:
+    """Return whether a fault names a PVC that never existed, or pods with a likely misspelling."""
+    query = getattr(fault, "pods", "")
+    hints = _hints_for_roles(fault.hosts(), environment)
+    hints += _similar_pods(query, environment) if query else ""
+    return bool(hints or _missing_volume(fault, environment.known))
 
 
 def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> str:
@@ -259,10 +281,20 @@ def hint_for_step(step: ScriptStep, problem: str, environment: RunEnvironment) -
 
 def _untested_steps(environment: RunEnvironment) -> Untested:
     view, scenario = environment.view(), environment.scenario
+    # The faults that one seed draws may well leave no cluster that could carry out a step.
+    case = "drawn" if scenario.is_drawn and scenario.budget == "beyond" else ""
+    not_applied = _names_not_applied(environment)
     for step in scenario.script:
         record = environment.admin.performed.get(repr(step))
         key, subject = f"step {step.summary} {step.at_s}", f"the step {step.summary}"
-        if unmatched := step.unmatched(view):
+        unmatched = step.unmatched(view)
+        if unmatched and case and getattr(step, "name", "") in not_applied:
+            text = (
+                f"{subject} was not carried out, because the step that creates its object was not: "
+                "move that one away from the faults, or give it more patience_s"
+            )
+            yield key, Notice("step-unfinished", text, case=case, step=step.summary)
+        elif unmatched:
             text = f"{subject} matched nothing: {with_remedy(unmatched, 'step')}"
             yield key, Notice("step-unmatched", text, step=step.summary)
         elif warning := environment.admin.ignored_fields.get(repr(step)):
@@ -276,7 +308,7 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
                 f"{subject} had not finished at the end of the run: "
                 "start it earlier, or give a longer chaos_s"
             )
-            yield key, Notice("step-unfinished", text, step=step.summary)
+            yield key, Notice("step-unfinished", text, case=case, step=step.summary)
         elif record.may_fail and step.is_not_found(record.problem):
             problem = record.problem + hint_for_step(step, record.problem, environment)
             text = f"{subject} matched nothing: {with_remedy(problem, 'step')}"
@@ -287,7 +319,14 @@ def _untested_steps(environment: RunEnvironment) -> Untested:
                 f"{subject} was not carried out: {record.problem}; move it away from the faults, "
                 "or give it more patience_s"
             )
-            yield key, Notice("step-unfinished", text, step=step.summary)
+            yield key, Notice("step-unfinished", text, case=case, step=step.summary)
+
+
+def _names_not_applied(environment: RunEnvironment) -> set[str]:
+    """Return the names of the objects of the `Apply` steps that were not carried out."""
+    done = {key for key, record in environment.admin.performed.items() if record.done}
+    steps = (step for step in environment.scenario.script if isinstance(step, Apply))
+    return {name_of(obj) for step in steps if repr(step) not in done for obj in step.manifests}
 
 
 def _untested_programs(environment: RunEnvironment, silent: Sequence[str]) -> Untested:
@@ -390,7 +429,8 @@ def _unused_images(environment: RunEnvironment) -> Untested:
 
 
 def _limits_of_objects(environment: RunEnvironment) -> Iterator[Notice]:
-    """Yield warnings about objects that the simulation treats more kindly than a real cluster."""
+    """Yield notices about objects that the simulation treats more kindly than a real cluster."""
+    yield from ignored_behaviours(environment.scenario.objects, environment.scenario.script)
     yield from _input_of_closed_gates(environment)
     # A live cluster has real processors, and only some resources of it are observed.
     tcp: object = environment.world.network.tcp
@@ -402,7 +442,7 @@ def _limits_of_objects(environment: RunEnvironment) -> Iterator[Notice]:
 
 
 def _input_of_closed_gates(environment: RunEnvironment) -> Iterator[Notice]:
-    """Yield a warning for each kind or field of the manifests that the API server drops."""
+    """Yield a gap for each kind or field of the manifests that the API server drops."""
     scenario = environment.scenario
     applied = (obj for step in scenario.script if isinstance(step, Apply) for obj in step.manifests)
     manifests = (*scenario.workload, *scenario.setup, *applied)
@@ -416,7 +456,7 @@ def _input_of_closed_gates(environment: RunEnvironment) -> Iterator[Notice]:
 
 
 def _fields_of_later_releases(environment: RunEnvironment) -> Iterator[Notice]:
-    """Yield a warning for each field that works here, although the chosen release lacks it."""
+    """Yield a gap for each field that works here, although the chosen release lacks it."""
     minor = environment.scenario.topology.minor
     for resource, fields in FIELDS_SINCE.items():
         if minor >= max(fields.values()):
@@ -438,7 +478,7 @@ def _fields_of_later_releases(environment: RunEnvironment) -> Iterator[Notice]:
 
 
 def _blind_autoscalers(environment: RunEnvironment) -> Iterator[Notice]:
-    """Yield a warning for each autoscaler that scales real containers by their use of CPU."""
+    """Yield a gap for each autoscaler that scales real containers by their use of CPU."""
     real, truth = environment.images.real, environment.truth
     for (namespace, name), autoscaler in truth.objects("horizontalpodautoscalers").items():
         spec = autoscaler["spec"]

@@ -53,9 +53,9 @@ def early_goals(
     results: Sequence[tuple[Goal, GoalOutcome]],
     test_faults: Sequence[Injector] | None = None,
 ) -> Iterator[tuple[str, Notice | None]]:
-    """Yield a key and a warning for each goal that held before the first fault or step began.
+    """Yield a key and a gap for each goal that held before the first fault or step began.
 
-    If nothing has disturbed the run, the warning is None: the run has nothing to complain of, but
+    If nothing has disturbed the run, the gap is None: the run has nothing to complain of, but
     it must not count as the one seed that has tested the goal.
 
     Args:
@@ -68,7 +68,7 @@ def early_goals(
             continue
         last_s = decided_s(goal, outcome)
         if first is None and last_s < inf:
-            yield f"early goal {goal.name}", None
+            yield f"goal {goal.name}", None
         elif first is not None and not has_seen(goal, outcome, first.at_s):
             if isinstance(goal, Always):
                 remedy = "to check it from then on, remove its `until` or give a later one"
@@ -84,7 +84,7 @@ def early_goals(
                 f"{first.text} at {round(first.at_s, 1):g} s could affect it: {remedy}; if it is "
                 "about the time before, give it `baseline: true` (baseline=True)"
             )
-            yield f"early goal {goal.name}", Notice("goal-decided-early", text, goal=goal.name)
+            yield f"goal {goal.name}", Notice("goal-decided-early", text, goal=goal.name)
 
 
 def _first_onset(environment: RunEnvironment, injectors: Sequence[Injector]) -> _Onset | None:

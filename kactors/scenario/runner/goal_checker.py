@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from math import inf
+from math import floor, inf
 from typing import Final
 
 import attrs
@@ -30,6 +30,7 @@ from kactors.scenario.assertions.predicates import (
     leaves_of,
 )
 from kactors.scenario.errors import GoalRaised
+from kactors.scenario.runner.early_goals import SAME_TIME_S
 from kactors.scenario.runner.known_objects import with_remedy
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.timeline import GoalOutcome
@@ -43,6 +44,9 @@ _WITHOUT_MEMORY: Final = frozenset({
     ApiAnswers, Completed, FasterThan, Gone, Leads, NodesReady, Pending, Ready, RolloutFailed,
     Running, Served, Waiting,
 })  # fmt: skip
+
+#: A run goes on until a goal's ``until``, unless that is later: it then stands for "forever".
+_UNTIL_MAX_S: Final = 86_400
 
 #: The advice for a goal whose predicate was neither true nor false when the run ended.
 _GIVE_MORE_TIME: Final = "check that what the goal measures occurs, or give a longer chaos_s"
@@ -102,6 +106,12 @@ class _Standing:
     def undecided(self) -> bool:
         """True if the goal's predicate was never decidable."""
         return bool(self.missing) and self.broken_at_s is None and not self.held_once
+
+    @property
+    def last_check_s(self) -> float:
+        """The second up to which the run has to go on for an `Always`; 0 if any end will do."""
+        until_s = getattr(self.goal, "until", None) or 0
+        return 0 if self.is_over or until_s > _UNTIL_MAX_S else floor(until_s)
 
 
 class GoalChecker:
@@ -210,12 +220,18 @@ class GoalChecker:
         self._report(Violation("goal", f"goal: {goal.name}", text, at_s, explanation=why))
 
     @property
+    def last_check_s(self) -> float:
+        """The second up to which the run has to go on, so that no goal is cut short."""
+        return max((standing.last_check_s for standing in self._standings), default=0)
+
+    @property
     def waits(self) -> str:
         """Return the name of a pending goal and what it lacks; empty if there is none."""
         for standing in self._standings:
             if isinstance(standing.goal, Always):
                 waits = standing.undecided and standing.goal.applies(self._now_s)
                 waits |= standing.awaits_calls and not standing.is_over
+                waits |= self._now_s < standing.last_check_s - SAME_TIME_S
             else:
                 waits = not standing.is_over
             if waits:
@@ -235,8 +251,13 @@ class GoalChecker:
                 standing.missing = standing.missing or "the run ended before it was checked"
                 self._report_late(standing, goal, now_s, self._view)
 
-    def untested(self, view: View, *, ended_early: bool = False) -> Iterator[tuple[str, Notice]]:
-        """Yield a key and a warning for each goal that matched nothing, or was not judged.
+    def untested(
+        self, view: View, *, ended_early: bool = False
+    ) -> Iterator[tuple[str, Notice | None]]:
+        """Yield a key and a gap for each goal that matched nothing, or was not judged.
+
+        A goal that has tested nothing has the same key whatever the reason, so that a hunt keeps a
+        gap for it even if its seeds differ in the reason.
 
         Args:
             ended_early: whether the run has ended before its time. Then only the goals that are
@@ -249,8 +270,8 @@ class GoalChecker:
                 if isinstance(leaf, PodPredicate) and (
                     text := view.known.ambiguity(leaf.namespace, leaf.prefix)
                 ):
-                    warning = Notice("goal-ambiguous", f"{subject} {text}", goal=goal.name)
-                    yield f"{key} {leaf.prefix}", warning
+                    gap = Notice("goal-ambiguous", f"{subject} {text}", goal=goal.name)
+                    yield f"{key} {leaf.prefix}", gap
             if is_open and ended_early:
                 continue
             if is_open:
@@ -263,15 +284,31 @@ class GoalChecker:
                 text = f"{subject} {problem}: {with_remedy(description, 'goal')}"
                 yield f"{key} {number}", Notice("goal-unmatched", text, goal=goal.name)
             until_s = getattr(goal, "until", None) or 0
-            if not unmatched and (text := self._why_not_judged(standing)):
-                text = f"{subject} was not judged: {text}"
-                yield key, Notice("goal-not-judged", text, goal=goal.name)
+            if unmatched and standing.vacuous:
+                yield key, None
+            elif not unmatched and (reason := self._why_not_judged(standing)):
+                yield key, _not_judged(goal, reason)
             elif is_open and not standing.vacuous and self._now_s + 1 <= until_s < inf:
-                text = f"{subject} was checked only until the run ended at {self._now_s:g} s"
-                yield (
-                    key,
-                    Notice("goal-cut-short", f"{text}: give a longer chaos_s", goal=goal.name),
+                text = (
+                    f"{subject} was checked only until the run ended at {self._now_s:g} s: "
+                    "remove its `until`, or give an earlier one"
                 )
+                yield key, Notice("goal-cut-short", text, goal=goal.name)
+
+    def excused(self) -> Iterator[Notice]:
+        """Yield a gap for each `Eventually` that was not met, where that is no violation."""
+        for standing in self._standings:
+            if self._is_excused(standing) and not standing.unmatched:
+                reason = (
+                    f"it was not met, which is no violation with budget='beyond': "
+                    f"{standing.missing}; remove the goal, or give the scenario another budget"
+                )
+                yield _not_judged(standing.goal, reason)
+
+    def _is_excused(self, standing: _Standing) -> bool:
+        goal = standing.goal
+        is_unmet = isinstance(goal, Eventually) and standing.broken_at_s is not None
+        return is_unmet and not self._liveness and goal.after <= self._now_s
 
     def _why_not_judged(self, standing: _Standing) -> str:
         goal = standing.goal
@@ -287,11 +324,6 @@ class GoalChecker:
                 return f"{standing.missing}; {_GIVE_MORE_TIME}"
             return (
                 "goals are checked at whole seconds, and its period contains none; make it longer"
-            )
-        if standing.met_at_s is None and not self._liveness:
-            return (
-                f"it was not met, which budget='beyond' allows: {standing.missing}; to require "
-                "it, give the scenario another budget"
             )
         if standing.is_over or not standing.missing:
             return ""
@@ -319,6 +351,11 @@ class GoalChecker:
                 )
             outcomes.append(outcome)
         return tuple(outcomes)
+
+
+def _not_judged(goal: Goal, reason: str) -> Notice:
+    text = f"the goal {goal.name!r} was not judged: {reason}"
+    return Notice("goal-not-judged", text, goal=goal.name)
 
 
 def _about_calls(predicate: Predicate) -> Iterator[Served | FasterThan]:

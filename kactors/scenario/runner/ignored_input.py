@@ -11,9 +11,11 @@ from kactors.api.pods import all_containers
 from kactors.cluster.topology import Topology
 from kactors.evidence.notice import Notice
 from kactors.node.runtime.addresses import ports_of
+from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.known_objects import WORKLOADS
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.storms.storm import unmet_need
+from kactors.scenario.why.lives import lives_in
 
 #: A ``sleep`` in a condition or a loop, or one whose time is computed.
 _UNCERTAIN_SLEEP: Final = re.compile(
@@ -31,7 +33,7 @@ _GUESSED_HOOKS: Final[dict[str, Callable[[Object], object]]] = {
 
 
 def ignored_input(environment: RunEnvironment) -> Iterator[Notice]:
-    """Yield a warning for each ignored setting or field that could change the result."""
+    """Yield a notice for each ignored setting or field that could change the result."""
     yield from _undeclared_probed_ports(environment)
     yield from _unsafe_sysctls(environment)
     yield from _idle_settings(environment.scenario.topology)
@@ -41,15 +43,23 @@ def ignored_input(environment: RunEnvironment) -> Iterator[Notice]:
 
 
 def _metric_selectors(environment: RunEnvironment) -> Iterator[Notice]:
-    for (_, name), obj in environment.truth.objects("horizontalpodautoscalers").items():
-        for entry in obj["spec"].get("metrics") or ():
-            if (metric := field(entry, entry["type"].lower(), "metric")) and metric.get("selector"):
-                text = (
-                    f"horizontalpodautoscalers/{name} has a selector for the metric "
-                    f"{metric['name']}, which was ignored: a simulated metric has one value. Give "
-                    "each series a name of its own"
-                )
-                yield Notice("ignored-input", text, input="metric-selector", of=name)
+    """Yield a notice for each selector of a metric; a gap if it tells two series apart."""
+    metrics = [
+        (name, metric)
+        for (_, name), obj in environment.truth.objects("horizontalpodautoscalers").items()
+        for entry in obj["spec"].get("metrics") or ()
+        if (metric := field(entry, entry["type"].lower(), "metric"))
+    ]
+    for name, metric in metrics:
+        if metric.get("selector"):
+            text = (
+                f"horizontalpodautoscalers/{name} has a selector for the metric "
+                f"{metric['name']}, which was ignored: a simulated metric has one value. Give "
+                "each series a name of its own"
+            )
+            is_shared = any(one["name"] == metric["name"] and one != metric for _, one in metrics)
+            case = "" if is_shared else "tuning"
+            yield Notice("ignored-input", text, case=case, input="metric-selector", of=name)
 
 
 def _idle_settings(topology: Topology) -> Iterator[Notice]:
@@ -88,13 +98,14 @@ def _pod_templates(environment: RunEnvironment) -> Iterator[tuple[str, str, Obje
 
 
 def _undeclared_probed_ports(environment: RunEnvironment) -> Iterator[Notice]:
-    """Yield a warning for each port that a simulated container opens only for its probes."""
+    """Yield a notice for each port that a simulated container opens only for its probes."""
     return (
         Notice(
             "undeclared-port",
             f"container {container['name']} of {title} is probed on port "
             f"{port['containerPort']}, which it does not declare; a simulated container answers "
             "there, but the real one may not. Correct the probe, or declare the port",
+            case="configured" if _is_configured(environment, namespace, pod, port) else "",
             workload=title,
             port=port["containerPort"],
         )
@@ -106,8 +117,21 @@ def _undeclared_probed_ports(environment: RunEnvironment) -> Iterator[Notice]:
     )
 
 
+def _is_configured(environment: RunEnvironment, namespace: str, pod: Object, port: Object) -> bool:
+    """Return whether a port is in a pod's commands, arguments, variables or ConfigMaps."""
+    settings = [one.get(key) for one in all_containers(pod) for key in ("command", "args", "env")]
+    names = set(texts_in(pod["spec"]))
+    settings += (
+        config_map.get("data")
+        for key, config_map in environment.truth.objects("configmaps").items()
+        if key[0] == namespace and key[1] in names
+    )
+    number = re.compile(rf"(?<!\d){port['containerPort']}(?!\d)")
+    return any(map(number.search, texts_in(settings)))
+
+
 def _unsafe_sysctls(environment: RunEnvironment) -> Iterator[Notice]:
-    """Yield a warning for each sysctl that a real kubelet refuses by default."""
+    """Yield a gap for each sysctl that a real kubelet refuses by default."""
     minor = environment.scenario.topology.minor
     safe = {name for name, since in SAFE_SYSCTLS.items() if since <= minor}
     return (
@@ -125,6 +149,21 @@ def _unsafe_sysctls(environment: RunEnvironment) -> Iterator[Notice]:
     )
 
 
+def _has_run(environment: RunEnvironment, namespace: str, container: Object, moment: str) -> bool:
+    """Return whether a pod has had a reason to run a container's hook since time 0."""
+    records, name = environment.records, container["name"]
+    for life in lives_in(records, namespace, environment.clock.now_s):
+        hooks = {one["name"]: field(one, "lifecycle", moment) for one in all_containers(life.last)}
+        if hooks.get(name) != container["lifecycle"][moment]:
+            continue
+        change = life.mark if moment == "preStop" else life.changes[0]
+        is_since_start = change is not None and records.seconds(change.at_ns) >= 0
+        statuses = field(life.last, "status", "containerStatuses") or ()
+        if is_since_start or life.has_failed or any(one["restartCount"] for one in statuses):
+            return True
+    return False
+
+
 def _guessed_hooks(environment: RunEnvironment) -> Iterator[Notice]:
     return (
         Notice(
@@ -132,10 +171,11 @@ def _guessed_hooks(environment: RunEnvironment) -> Iterator[Notice]:
             f"the duration of the {moment} hook of container {container['name']} of {title} "
             f"is a guess, because a simulated container {instead}. Replace the hook with "
             "`sleep: {seconds: N}`, giving the time that it really takes",
+            case="" if _has_run(environment, namespace, container, moment) else "unused",
             workload=title,
             hook=moment,
         )
-        for _, title, pod in _pod_templates(environment)
+        for namespace, title, pod in _pod_templates(environment)
         for container in all_containers(pod)
         for moment in ("postStart", "preStop")
         if (hook := field(container, "lifecycle", moment))

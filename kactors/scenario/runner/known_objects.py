@@ -15,6 +15,8 @@ WORKLOADS: Final = ("deployments", "statefulsets", "daemonsets", "replicasets")
 
 #: The resources after whose objects pods are named.
 _POD_OWNERS: Final = ("deployments", "statefulsets", "daemonsets", "jobs", "cronjobs")
+#: Those of them whose name alone selects only their own pods. A CronJob's pods belong to its Jobs.
+_NAMED_OWNERS: Final = _POD_OWNERS[:-1]
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:
@@ -52,6 +54,7 @@ class KnownObjects:
         self.pod_labels: dict[str, None] = {}
         self._names: dict[str, dict[Name, None]] = defaultdict(dict)
         self._workloads: dict[Name, str] = {}  # of each pod, as ``deployment/web``
+        self._workload_names: set[Name] = set()
         self._kinds = {resource.plural: resource.kind for resource in REGISTRY}
 
     def add(self, change: Change) -> None:
@@ -62,6 +65,8 @@ class KnownObjects:
         if before is None:
             self._names[change.resource][change.namespace, change.name] = None
             self._kinds.setdefault(change.resource, kind_of(obj))
+            if change.resource in _NAMED_OWNERS:
+                self._workload_names.add((change.namespace, change.name))
         if change.resource == "pods":
             for container in all_containers(obj):
                 self.images.setdefault(container["image"], change.namespace)
@@ -71,19 +76,26 @@ class KnownObjects:
                 name = owner["name"].removesuffix(f"-{labels_of(obj).get('pod-template-hash')}")
                 kind = owner["kind"].lower() if name == owner["name"] else "deployment"
                 self._workloads[change.namespace, change.name] = f"{kind}/{name}"
+                self._workload_names.add((change.namespace, name))
 
     def selects(self, prefix: str, pod: Name) -> bool:
-        """Return whether a goal's prefix begins the name of a pod, or is its workload."""
-        return pod[1].startswith(prefix) or self._workloads.get(pod) == prefix
+        """Return whether a goal's prefix is the workload of a pod, or else begins its name.
+
+        The name of a workload selects only its own pods: ``db`` leaves out those of ``db-replica``.
+        """
+        workload = self._workloads.get(pod, "")
+        if (pod[0], prefix) in self._workload_names and pod in self._names["pods"]:
+            return workload.endswith(f"/{prefix}") or pod[1] == prefix
+        return pod[1].startswith(prefix) or workload == prefix
 
     def ambiguity(self, namespace: str, prefix: str) -> str:
-        """Describe a prefix that is the name of one workload, but selects pods of others too."""
+        """Describe a prefix that is the name of several workloads, which differ in their kinds."""
         pods = (pod for pod in self._workloads if pod[0] == namespace and self.selects(prefix, pod))
         workloads = sorted({self._workloads[pod] for pod in pods})
-        meant = next((workload for workload in workloads if workload.endswith(f"/{prefix}")), "")
-        others = ", ".join(workload for workload in workloads if workload != meant)
-        advice = f"write `{meant}` for that workload alone, or `{prefix}-` for all that begin so"
-        return f"also counts the pods of {others}: {advice}" if meant and others else ""
+        if (namespace, prefix) not in self._workload_names or len(workloads) < 2:
+            return ""
+        advice = f"write `{workloads[0]}` for one alone, or `{prefix}-` for all that begin so"
+        return f"counts the pods of {' and '.join(workloads)}: {advice}"
 
     def names(self, resource: str) -> Iterable[Name]:
         """Return the namespaces and names that the objects of a resource have had."""

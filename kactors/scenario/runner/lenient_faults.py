@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kactors.evidence.notice import Notice
+from kactors.faults.host import StopActor
 from kactors.faults.injector import Injector
 from kactors.scenario.runner.run_environment import RunEnvironment
 
@@ -13,14 +14,17 @@ _HEAVY_LOSS: Final = 0.2
 
 
 def lenient_faults(environment: RunEnvironment, injectors: Sequence[Injector]) -> Iterator[Notice]:
-    """Yield a warning for each kind of the injectors' faults whose effect is incomplete."""
+    """Yield a gap for each kind of the injectors' faults whose effect is incomplete."""
     tcp: object = environment.world.network.tcp  # which a live cluster lacks
     if tcp is None:
         return
     nodes = set(environment.scenario.topology.node_names)
     faults = [fired.fault for injector in injectors for fired in injector.spans()]
     kinds = {fault.kind for fault in faults if not nodes.isdisjoint(fault.hosts())}
-    for kind in sorted(kinds.intersection(_OF_DISKS)):
+    stopped = {fault.address for fault in faults if isinstance(fault, StopActor)}
+    with_kubelet = {node for node in nodes if f"{node}/kubelet" not in stopped}
+    sparing_kubelet = {fault.kind for fault in faults if with_kubelet.intersection(fault.hosts())}
+    for kind in sorted(sparing_kubelet.intersection(_OF_DISKS)):
         yield Notice(
             "fault-milder-than-real",
             f"{kind} on a worker node reaches only containers of real images, while a real kubelet "
@@ -31,14 +35,14 @@ def lenient_faults(environment: RunEnvironment, injectors: Sequence[Injector]) -
         yield Notice(
             "fault-milder-than-real",
             "After Kill, calls to a worker node time out, while a real kernel would refuse or "
-            "forward them. To test that, use KillContainers with StopActor of its kubelet",
+            "forward them. Replace it by KillContainers with StopActor of its kubelet",
             fault="Kill",
         )
     if "Reboot" in kinds and environment.images.real:
         yield Notice(
             "fault-milder-than-real",
             "Reboot killed the containers of a node without SIGTERM, so their shutdown was not "
-            "tested. Use DeletePods or Drain for that",
+            "tested. Use DeletePods or Drain for that, or Bounce for a loss of power",
             fault="Reboot",
         )
     if any(injector.outgrown() for injector in injectors):
@@ -54,6 +58,6 @@ def lenient_faults(environment: RunEnvironment, injectors: Sequence[Injector]) -
         yield Notice(
             "fault-milder-than-real",
             f"With a Loss of {_HEAVY_LOSS:.0%} or more, real connections stall for ten seconds "
-            "far more often than simulated ones. To test such a stall, use Clog",
+            "far more often than simulated ones. Give a lower Loss, and Clog for such a stall",
             fault="Loss",
         )

@@ -29,7 +29,7 @@ class _Use(NamedTuple):
 
 
 def lenient_volumes(environment: RunEnvironment) -> Iterator[Notice]:
-    """Yield a warning for each way in which the default StorageClass was kinder than a disk."""
+    """Yield a gap for each way in which the default StorageClass was kinder than a disk."""
     if len(environment.workload) == len(environment.scenario.workload):
         return  # the scenario has chosen its own class
     shared, moved = [], []

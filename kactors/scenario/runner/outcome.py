@@ -40,6 +40,8 @@ class Violation:
         why: the fates of the pods that the text names.
         logs: the last lines of the containers and programs that are involved.
         explanation: its trigger, what keeps it from ending, and the fields to change.
+        names_scenario: whether its id has the name of the scenario. That of a deadlock, for
+            example, is the same wherever the program runs.
     """
 
     by: str
@@ -49,6 +51,7 @@ class Violation:
     why: tuple[PodFate, ...] = ()
     logs: tuple[LogTail, ...] = ()
     explanation: Explanation = attrs.field(factory=Explanation)
+    names_scenario: bool = True
 
     @property
     def goal(self) -> str:
@@ -65,6 +68,10 @@ class Violation:
         promise = self.signature.partition(": ")[2].replace(":", "")
         return Notice("invariant-violated", self.text, check=self.by, invariant=promise)
 
+    def finding_in(self, scenario: str) -> Notice:
+        """Return the violation with the id by which it can be accepted in a scenario."""
+        return self.finding.within(scenario=scenario) if self.names_scenario else self.finding
+
     def details(self) -> list[str]:
         """Return the explanation and the logs as lines for a terminal."""
         logs = (line for tail in self.logs for line in tail.text_lines())
@@ -72,7 +79,9 @@ class Violation:
 
     def as_json(self) -> dict[str, Any]:
         """Return the JSON object, without the id and the code; see the manual."""
-        own = attrs.asdict(self, filter=attrs.filters.exclude("why", "explanation"))
+        own = attrs.asdict(
+            self, filter=attrs.filters.exclude("why", "explanation", "names_scenario")
+        )
         why = [fate.as_json() for fate in self.why]
         return own | {"why": why, "explanation": self.explanation.as_json()}
 
@@ -102,7 +111,7 @@ class Outcome:
         simulated_images: the images of the other pods outside ``kube-system``.
         coverage: what the run has tested.
         strict: whether warnings make the run inconclusive.
-        acceptance: the findings and warnings that are known, and do not fail the run.
+        acceptance: the findings, gaps and warnings that are known, and do not fail the run.
         logs: the logs of all containers and programs.
         out_of_time: whether it was the time limit that has ended an ``interrupted`` run.
     """
@@ -182,7 +191,7 @@ class Outcome:
 
     def finding_of(self, violation: Violation) -> Notice:
         """Return a violation of this run with the id by which it can be accepted."""
-        return violation.finding.within(scenario=self.scenario.name)
+        return violation.finding_in(self.scenario.name)
 
     @property
     def new_violations(self) -> list[Violation]:
@@ -199,7 +208,7 @@ class Outcome:
 
     @property
     def judgement(self) -> Judgement:
-        """The verdict with its reason, its warnings and its exit status."""
+        """The verdict with its reason, its notices and its exit status."""
         # The random faults of one seed may well miss. A hunt needs one that does not.
         evidence = () if self.coverage.random_faults else self.fault_evidence
         return judge(
@@ -213,11 +222,11 @@ class Outcome:
 
     @property
     def warnings(self) -> tuple[Notice, ...]:
-        """A sentence for each part that was not tested, and for each limit that was met."""
+        """The gaps and the warnings: a sentence for each untested part, and for each limit."""
         return self.coverage.warnings
 
     def with_warnings(self, warnings: Iterable[Notice]) -> "Outcome":
-        """Return the outcome with further parts that were not tested."""
+        """Return the outcome with further gaps and warnings."""
         untested = {**{str(warning): warning for warning in warnings}, **self.coverage.untested}
         return attrs.evolve(self, coverage=attrs.evolve(self.coverage, untested=untested))
 

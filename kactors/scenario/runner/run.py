@@ -347,7 +347,7 @@ class Course:
         self.held_s = _HELD_S
         self.scenario = scenario = environment.scenario
         self.clock = environment.clock
-        self.liveness = scenario.budget == "recoverable"
+        self.liveness = environment.scene.must_settle = scenario.budget == "recoverable"
         report = environment.object_to if judges_goals else lambda _: None
         self.goal_checker = GoalChecker(scenario.goals, report, liveness=self.liveness)
         self.api_load = ApiLoad(
@@ -386,12 +386,24 @@ class Course:
                     self._converge()
             if environment.is_up and not environment.ends:
                 self.goal_checker.finish(self.clock.now_s)
-        # A failed assertion in a program of the user counts, even if nothing has noticed it.
+        self._object_to_programs()
+        return self._build_outcome(self.environment.wall_s + perf_counter() - began)
+
+    def _object_to_programs(self) -> None:
+        """Report what has broken in the user's programs, even if nothing has noticed it."""
+        environment = self.environment
+        reported = set()
         for failed in environment.world.simulation.unhandled.assertions():
             signature = f"program: {failed.origin.program} has not handled {failed.kind}"
             at_s = self.clock.seconds(failed.origin.at_ns)
             environment.object_to(Violation("program", signature, failed.notice, at_s))
-        return self._build_outcome(self.environment.wall_s + perf_counter() - began)
+            reported.add(failed.notice.masked(environment.redactor.mask).id)
+        for notice in environment.limits_met:
+            if notice.kind == "finding" and notice.id not in reported:
+                signature, now_s = f"program: {notice.id}", self.clock.now_s
+                environment.object_to(
+                    Violation("program", signature, notice, now_s, names_scenario=False)
+                )
 
     # -- the phases ------------------------------------------------------------------------
 
@@ -446,7 +458,8 @@ class Course:
         settled_s = 0  # for how long the cluster has been settled without a break
         script_done_s = 0  # for how long no step of the script has been pending
         waiting: list[Awaited] = []  # the conditions that keep the cluster from being settled
-        while self._has_time() or (settled_s >= self.held_s and self._may_catch_up()):
+        began_s = self.scenario.chaos_s  # the time from which ``converge_s`` counts
+        while self._has_time(began_s) or (settled_s >= self.held_s and self._may_catch_up()):
             view = environment.second(healed=scene.core)
             self.goal_checker.look(view)
             self.clients.look(view)
@@ -458,6 +471,9 @@ class Course:
             script_done_s = 0 if environment.admin.pending else script_done_s + 1
             if min(settled_s, script_done_s) >= self.held_s and not self._has_undecided_checks():
                 break
+            # Only a cluster that has recovered in time, or need not, gets more time for a goal.
+            if settled_s >= self.held_s or not self.liveness:
+                began_s = max(began_s, self._start_of_last_wait_s())
         converged = settled_s >= self.held_s
         self._finish_run(converged=converged)
         if converged or environment.ends or not self.liveness:
@@ -482,9 +498,14 @@ class Course:
             return True
         return any(oracle.waits() for oracle in environment.oracles)
 
-    def _has_time(self) -> bool:
-        """Return whether the convergence phase may go on."""
-        spent = (self.clock.now_s - self.scenario.chaos_s) / self.scenario.converge_s
+    def _start_of_last_wait_s(self) -> float:
+        """Return the time of the goals' last check if ``converge_s`` ends before it; else 0."""
+        last_s = self.goal_checker.last_check_s
+        return last_s if last_s > self.scenario.chaos_s + self.scenario.converge_s else 0
+
+    def _has_time(self, began_s: float) -> bool:
+        """Return whether the convergence phase may go on, if its limit counts from a time."""
+        spent = (self.clock.now_s - began_s) / self.scenario.converge_s
         if spent < 1:
             return True
         oracles = self.environment.oracles
@@ -538,12 +559,16 @@ class Course:
         coverage = coverage_of(
             self.environment, [self.goal_checker], random_faults=scenario.is_drawn
         )
-        # The id of each warning names the scenario, because scenarios that share a file of accepted
-        # ids may have goals with the same names. A part that was tested has no warning.
+        # The id of each gap names the scenario, because scenarios that share a file of accepted ids
+        # may have goals with the same names.
         untested = {
-            key: warning and warning.within(scenario=scenario.name)
-            for key, warning in coverage.untested.items()
+            key: gap and gap.within(scenario=scenario.name)
+            for key, gap in coverage.untested.items()
         }
+        # As limits, these count in a hunt even if other seeds have met the goal.
+        excused = (gap.within(scenario=scenario.name) for gap in self.goal_checker.excused())
+        # Findings are among the violations.
+        limits = (*excused, *(limit for limit in coverage.limits if limit.kind != "finding"))
         # After a crash of the cluster, a run cannot go on even if that is accepted.
         finished = Evidence(
             "end-reached",
@@ -552,7 +577,7 @@ class Course:
             "to see it in full, run without its --accept",
             is_finished,
         )
-        return attrs.evolve(coverage, untested=untested).requiring(finished)
+        return attrs.evolve(coverage, untested=untested, limits=limits).requiring(finished)
 
     def _build_outcome(self, wall_s: float) -> Outcome:
         environment = self.environment

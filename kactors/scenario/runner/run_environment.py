@@ -565,7 +565,7 @@ class RunEnvironment:
 
     def accepts(self, violation: Violation) -> bool:
         """Return whether a violation is accepted as known."""
-        return self.acceptance.accepts(violation.finding.within(scenario=self.scenario.name))
+        return self.acceptance.accepts(violation.finding_in(self.scenario.name))
 
     def _record_finding(self, finding: Finding) -> None:
         signature = f"{finding.oracle}: {finding.signature}"
@@ -604,7 +604,8 @@ class RunEnvironment:
                 f"the check of {violation.by} may miss other violations behind an accepted one: "
                 "fix that one to get the full check"
             )
-            self.scene.limits_met.append(Notice("check-incomplete", doubt, check=violation.by))
+            warning = Notice("check-incomplete", doubt, case="accepted", check=violation.by)
+            self.scene.limits_met.append(warning)
 
     def object_to_waiting(self, failure: str, waiting: Sequence[Awaited]) -> None:
         """Record a violation for conditions that were not satisfied in time."""
@@ -614,7 +615,7 @@ class RunEnvironment:
         )
         if not self.accepts(self.violations[-1]):  # whose id has its Secrets masked
             return
-        warning = Notice("check-incomplete", _NOT_SETTLED, check="settled-cluster")
+        warning = Notice("check-incomplete", _NOT_SETTLED, case="accepted", check="settled-cluster")
         self.scene.limits_met.append(warning)
         if not waiting:
             return
