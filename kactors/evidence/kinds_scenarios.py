@@ -8,6 +8,7 @@ ROWS = {
     "exception": "finding",
     "extra-completions": "warning",
     "fault-milder-than-real": "gap",
+    "fault-milder-than-real/drawn": "warning",
     "fault-never-started": "gap",
     "fault-never-started/drawn": "warning",
     "fault-without-effect": "gap",

@@ -16,7 +16,7 @@ Each fault passes through these states, which its `_FaultState` records:
 3. *Fired*: its effect has begun. A *lasting* fault, such as a cut link, is then *active* until its
    end, which is also a time or a trigger. Others, such as a crash, are instantaneous.
 4. *Felt*: it has affected a message, a write, a read or a task. A fault that is never felt has
-   tested nothing, and reports warn about it.
+   tested nothing, and reports say so.
 
 Faults that fire at the same time do so in the order of the plan, after others have ended.
 
@@ -246,7 +246,6 @@ class Injector:
         self._crashed_by_role: dict[str, str | None] = {}
         self._started_ns = 0
         self._is_healed = False
-        self._has_report = False  # whether an `InjectionReport` will ask for `mistaken`
 
     def start(self, until_s: float = inf) -> None:
         """Arm the faults; their times count from now.
@@ -266,7 +265,6 @@ class Injector:
             if not place.in_search:
                 # The report registers itself with the world, and warns when that ends.
                 InjectionReport(self, self._target, place)
-                self._has_report = True
         for injectors in _collectors:
             injectors.append(self)
         self._started_ns = self._target.now_ns()
@@ -486,7 +484,7 @@ class Injector:
         state.effect = effect
         state.fired = fault
         state.began_ns = now_ns
-        if isinstance(fault, NetworkFault) and self._has_report:
+        if isinstance(fault, NetworkFault) and isinstance(self._target, WorldTarget):
             down = (host for host in fault.hosts() if not self._target.up(host))
             state.down = {host: self._target.incarnation(host) for host in down}
         state.ended_ns = None if fault.lasting else now_ns

@@ -35,7 +35,7 @@ from kactors.faults.reasons import (
     worth_a_warning,
 )
 from kactors.faults.when import Point, ProbeHit
-lazy from kactors.faults.injector import Injector
+lazy from kactors.faults.injector import Injector, WithoutEffect
 lazy from kactors.faults.worlds import WorldTarget
 
 #: The modules that pass a user's call on to an injector.
@@ -137,7 +137,7 @@ class _Tally:
                 yield Notice("fault-without-effect", text, case=case, fault=name)
         for fault, reason in self._reasons.items():
             if self._is_written(fault) and fault not in told:
-                gap = _without_effect(fault, reason)
+                gap = gap_of(fault, reason)
                 yield gap.reworded(f"in all {self._plans} runs, {gap}")
 
     def is_mistake(self, missed: Sequence[Fault]) -> bool:
@@ -153,7 +153,18 @@ class _Tally:
         return self._misses[fault] == self._plans >= _MISSES_MIN
 
 
-def _without_effect(fault: Fault, reason: str) -> Notice:
+def misses_of(injector: "Injector") -> list["WithoutEffect"]:
+    """Return the faults of a user's own simulation that have tested nothing."""
+    return [
+        entry
+        for entry in worth_a_warning(injector.without_effect(), injector.plan.faults)
+        # Only messages are counted as their effect, but a user's code may just read the time.
+        if not (entry.began and isinstance(entry.fault, ClockJump | ClockDrift))
+    ]
+
+
+def gap_of(fault: Fault, reason: str) -> Notice:
+    """Return the gap for a fault that the user has written, given what became of it."""
     return Notice("fault-without-effect", f"the fault {fault!r} {reason}", fault=fault_name(fault))
 
 
@@ -204,23 +215,21 @@ class InjectionReport:
         if failed:
             return
         target, faults = self._target, self._injector.plan.faults
-        without_effect = self._injector.without_effect()
+        misses = misses_of(self._injector)
         missed = {
             entry.fault: why_missed(entry, target.world_hosts)
             + ("".join(map(target.hint, entry.fault.hosts())) if not entry.began else "")
-            for entry in worth_a_warning(without_effect, faults)
-            # Only messages are counted as their effect, but a user's code may just read the time.
-            if not (entry.began and isinstance(entry.fault, ClockJump | ClockDrift))
+            for entry in misses
         }
         missed = self._injector.mistaken() | missed
         for fault in missed:
             if not target.probes and any(isinstance(part, ProbeHit) for part in fault.triggers()):
                 missed[fault] += "; give the world `probes=kactors.runtime.probes.Probes(seed)`"
         if self._is_random:
-            without_target = (entry.fault for entry in without_effect if finds_no_target(entry))
+            without_target = (entry.fault for entry in misses if finds_no_target(entry))
             _tallies.setdefault(self._place, _Tally()).add(faults, missed, without_target)
         else:
-            self._place.warn([_without_effect(fault, reason) for fault, reason in missed.items()])
+            self._place.warn([gap_of(fault, reason) for fault, reason in missed.items()])
 
 
 @atexit.register

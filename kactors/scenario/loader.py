@@ -195,13 +195,10 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
         faults = scenario.faults if isinstance(scenario.faults, FaultPlan) else ()
         definitions += (Definition(part, python[0], None) for part in (*faults, *scenario.script))
     places = Places(_with_forms(definitions, loaded.scenario), python)
-    loaded = attrs.evolve(loaded, scenario=attrs.evolve(loaded.scenario, places=places))
+    with_origin = attrs.evolve(loaded.scenario, places=places, is_saved=bool(loaded.build))
+    loaded = attrs.evolve(loaded, scenario=with_origin)
     if loaded.seed is not None:
         loaded = attrs.evolve(loaded, scenario=loaded.scenario.as_saved(loaded.seed))
-    if loaded.build and isinstance(plan := loaded.scenario.faults, FaultPlan):
-        # A search may have drawn the faults of a replay file, so they count as one.
-        saved = attrs.evolve(loaded.scenario, fault_groups=(plan.faults,))
-        loaded = attrs.evolve(loaded, scenario=saved)
     return attrs.evolve(loaded, warnings=tuple(dict.fromkeys(notices)))
 
 

@@ -204,6 +204,7 @@ class Scenario:
         later_seeds: pairs of a time in whole seconds and a seed. From that time on, the seed
             replaces the previous one, including for the later faults of a storm.
         is_drawn: whether a storm has drawn the faults; `drawn` sets it.
+        is_saved: whether it is from a replay file, whose faults a search may have drawn.
         exact_because: the reason for which the level of detail is ``exact`` although the topology
             asked for ``fast``; `drawn` sets it.
         replaced_zones: the zones that steps, calls or goals have named in a cluster with an
@@ -263,6 +264,7 @@ class Scenario:
     )
     # These record where the scenario came from. They are no part of its printed form or equality.
     is_drawn: bool = attrs.field(default=False, repr=False, eq=False)
+    is_saved: bool = attrs.field(default=False, repr=False, eq=False)
     exact_because: str = attrs.field(default="", repr=False, eq=False)
     replaced_zones: tuple[str, ...] = attrs.field(default=(), repr=False, eq=False)
     fault_groups: tuple[tuple[Fault, ...], ...] = attrs.field(default=(), repr=False, eq=False)

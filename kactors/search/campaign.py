@@ -21,14 +21,12 @@ from kactors.evidence.verdict import (
 from kactors.faults.injector import Counts
 from kactors.interpreter import classes
 from kactors.runtime.probes import is_rare
-from kactors.search.run_summary import Run
+from kactors.search.run_summary import RUNS_MIN, Run
 from kactors.search.subject import plus
 from kactors.system.signals import uninterrupted
 
 #: The number of a failure's seeds that a terminal shows.
 _SEEDS_SHOWN: Final = 20
-#: In fewer runs, as in a replay, all faults of a target may miss it by chance.
-_RUNS_MIN: Final = 3
 
 
 @classes.frozen
@@ -209,7 +207,7 @@ class Campaign:
         `Coverage.combined` would take a run whose faults do not name a role for a test of it.
         """
         untested = {key: text for key, text in coverage.untested.items() if key not in self.roles}
-        case = "drawn" if self.runs < _RUNS_MIN else ""
+        case = "drawn" if self.runs < RUNS_MIN else ""
         for role, started in sorted(self.roles.items()):
             if not started:
                 text = (

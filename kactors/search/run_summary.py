@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import reduce
 from time import perf_counter, process_time  # noqa: TID251 - how long a run takes, which it cannot see
-from typing import Any
+from typing import Any, Final
 
 import attrs
 
@@ -19,10 +19,16 @@ from kactors.evidence.verdict import (
 )
 from kactors.faults.fault import Fault
 from kactors.faults.injector import Counts, Injector, started_injectors
-from kactors.faults.reasons import finds_no_target, unchecked_targets
+from kactors.faults.reasons import finds_no_target, unchecked_targets, why_missed
+from kactors.faults.untested import gap_of, misses_of
 from kactors.interpreter import classes
 from kactors.search.cpu_limit import endless_loops_end
 from kactors.search.subject import Subject, findings_of, plus
+
+#: In fewer runs, as in a replay, a random fault or target may always miss by chance.
+RUNS_MIN: Final = 3
+#: The beginning of the keys in `Coverage.untested` of faults that have missed in every run.
+MISSED: Final = "missed "
 
 
 @classes.frozen
@@ -149,6 +155,8 @@ def run_schedules(
         # An outcome with its own coverage knows whether faults were wanted.
         if injectors and not (run.faults or run.signature or hasattr(outcome, "coverage")):
             run = _with_empty_plan(run)
+        elif not (hasattr(outcome, "faults") or hasattr(outcome, "coverage")):
+            run = _with_misses(run, injectors)
         sums = {**run.sums, "cpu_s": cpu_s() - began_cpu_s}
         yield attrs.evolve(run, wall_s=perf_counter() - began_s, sums=sums)
 
@@ -160,6 +168,20 @@ def _with_empty_plan(run: Run) -> Run:
         "let your Subject put faults in the plans that it injects"
     )
     untested = {"plan": Notice("scenario-empty", text, scenario=run.scenario)}
+    return attrs.evolve(run, coverage=attrs.evolve(run.coverage, untested=untested))
+
+
+def _with_misses(run: Run, injectors: Sequence[Injector]) -> Run:
+    """Add a gap for each fault without an effect, which `Coverage.combined` drops if it was drawn.
+
+    Only a fault that the user has written is the same in every run.
+    """
+    untested = {
+        f"{MISSED}{entry.fault.key}": gap_of(entry.fault, why_missed(entry, {}))
+        for injector in injectors
+        for entry in misses_of(injector)
+        if not finds_no_target(entry)  # which the campaign reports for all faults of that target
+    }
     return attrs.evolve(run, coverage=attrs.evolve(run.coverage, untested=untested))
 
 

@@ -22,7 +22,7 @@ from kactors.search.failure_files import FailureFiles, file_name, slug_of
 from kactors.search.limits import TimeUp
 from kactors.search.overruns import in_time
 from kactors.search.replay_file import SavedFailure, SubjectSource, source_text
-from kactors.search.run_summary import Run, fault_evidence, run_of, run_schedules
+from kactors.search.run_summary import MISSED, RUNS_MIN, Run, fault_evidence, run_of, run_schedules
 from kactors.search.runner import Group, Runner
 from kactors.search.subject import Subject, shrink_schedule
 
@@ -252,6 +252,11 @@ def _coverage_of_hunt(campaign: Campaign, coverage: Coverage) -> Coverage:
         )
         warning = Notice("check-incomplete", text, case="accepted", check="after-accepted")
         coverage = attrs.evolve(coverage, limits=(*coverage.limits, warning))
+    if campaign.held < RUNS_MIN:
+        untested = {
+            key: gap for key, gap in coverage.untested.items() if not key.startswith(MISSED)
+        }
+        coverage = attrs.evolve(coverage, untested=untested)
     return coverage.requiring(*fault_evidence(campaign.faults))
 
 

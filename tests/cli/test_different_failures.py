@@ -9,6 +9,8 @@ from click.testing import CliRunner
 
 from kactors.checking.search import SearchBudget
 from kactors.cli.main import main
+from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, judge
 from kactors.scenario.runner.component_failures import bug_of
 
 SHOP = """
@@ -134,7 +136,9 @@ def test_the_hunt_in_a_subject_can_go_on_after_its_first_failure():
 def test_a_replay_warns_only_of_a_failure_with_another_signature(saved, differs):
     file = Path(hunt(SUBJECT, "--runs 2")[1]["broken: common"]["file"])
     file.write_text(json.dumps(json.loads(file.read_text()) | {"signature": saved}))
-    assert ("differs from the saved one" in failing(f"replay {file}")) is differs
+    assert ("differs from the saved one" in failing(f"replay {file} --json r.json")) is differs
+    others = json.loads(Path("r.json").read_text())["notices"][1:]
+    assert judge(Coverage(), warnings=map(Notice.from_json, others)).exit_status == 0
 
 
 def test_crashes_of_different_components_are_different_failures():

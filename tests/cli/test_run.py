@@ -319,11 +319,11 @@ def test_an_interrupted_verification_says_what_it_knows(
 
 @pytest.mark.slow
 @pytest.mark.reports("scenario-empty")
-def test_a_scenario_without_goals_faults_and_steps_passes_with_a_warning(folder: Path) -> None:
+def test_a_scenario_without_goals_faults_and_steps_is_inconclusive(folder: Path) -> None:
     emptied = "import attrs\nSCENARIO = attrs.evolve(SCENARIO, goals=(), faults=FaultPlan())"
     (folder / "tiny.py").write_text(f"{QUICK_LINES}\n{emptied}")
 
     done = call("run", folder / "tiny.py")
 
-    assert done.exit_code == 0, done.output
+    assert done.exit_code == 3, done.output
     assert "[scenario-empty:tiny]" in done.stdout

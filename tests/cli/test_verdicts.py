@@ -48,19 +48,20 @@ def file(source, name="s.py"):
 
 @pytest.mark.slow
 @pytest.mark.reports("goal-unmatched")
-def test_a_warning_is_directly_below_the_verdict_and_in_every_format():
+def test_a_gap_is_directly_below_the_verdict_and_in_every_format():
     formats = ("--json", "r.json", "--junit", "r.xml", "--report", "r.html")
 
     done = call("run", file(MISSPELT), *formats)
 
     verdict, warning = done.stdout.splitlines()[:2]
-    assert (done.exit_code, verdict) == (0, "tiny, seed 0: held")
+    assert done.exit_code == 3
+    assert verdict.startswith("tiny, seed 0: INCONCLUSIVE: there are gaps")
     assert warning.endswith("did you mean `web`? [goal-unmatched:tiny:kept]")
-    text = warning.removeprefix("  warning: ").rpartition(" [")[0]
+    text = warning.removeprefix("  gap: ").rpartition(" [")[0]
     assert json.loads(Path("r.json").read_text())["warnings"] == [text]
     junit = assert_fits_jenkins(Path("r.xml").read_text())
-    assert junit.find(".//skipped").get("message") == f"warning: {text}"
-    assert "did you mean `web`?" in Path("r.html").read_text()
+    assert junit.find(".//skipped").get("message") == f"gap: {text}"
+    assert "Gap: the goal" in Path("r.html").read_text()
 
 
 @pytest.mark.slow
@@ -187,11 +188,10 @@ def busybox(tmp_path):
 @pytest.mark.slow
 @pytest.mark.usefixtures("busybox")
 @pytest.mark.parametrize(
-    ("others", "status"),
-    [pytest.param((), 3, marks=pytest.mark.reports("image-used")), (("db:1=busybox",), 0)],
+    "others", [pytest.param((), marks=pytest.mark.reports("image-used")), ("db:1=busybox",)]
 )
 @pytest.mark.reports("image-unused")
-def test_an_image_that_no_pod_used_is_named_beside_the_simulated_one(others, status):
+def test_an_image_that_no_pod_used_is_named_beside_the_simulated_one(others):
     fields = f"""images={["localhost/web:1=busybox", *others]}, workload=[
         deployment("web", 1, image="web:1", container={{"command": ["false"]}}),
         deployment("db", 1, image="db:1", container={{"command": ["sleep", "999"]}}),
@@ -200,7 +200,7 @@ def test_an_image_that_no_pod_used_is_named_beside_the_simulated_one(others, sta
 
     done = call("run", file(CONTAINERS.format(fields)))
 
-    assert done.exit_code == status
+    assert done.exit_code == 3
     assert "`localhost/web:1` was given, but no pod used it; `web:1` was simulated" in done.stdout
     assert ("HorizontalPodAutoscaler default/db sees the CPU" in done.stdout) == bool(others)
 

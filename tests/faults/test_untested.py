@@ -197,6 +197,29 @@ def test_of_random_faults_only_what_never_had_an_effect_is_reported():
     assert constant.startswith("in all 3 runs, the fault Crash('c', start=At(50))")
 
 
+@pytest.mark.parametrize(
+    ("drawn", "kind"),
+    [
+        (lambda **times: Isolate("idle", **times), "warning"),
+        (lambda **times: KillActor("b/jurnal", start=times["start"]), "gap"),
+        (lambda **times: Drop(Messages("no.such.tag"), **times), "gap"),
+    ],
+    ids=["a host without traffic", "a misspelt actor", "a misspelt tag"],
+)
+def test_random_faults_without_an_effect_are_a_gap_only_if_their_target_is_unknown(drawn, kind):
+    for start in (0.1, 0.2, 0.3):
+        with world_with("journal", random_faults=True) as world:
+            world.add_host("idle")
+            times = {"start": At(start), "end": For(1)}
+            world.inject(FaultPlan((Isolate("b", **times), drawn(**times))))
+            world.run_for(2)
+
+    with pytest.warns(UntestedWarning) as caught:
+        report_pending()
+
+    assert [notice.kind for notice in caught[0].message.args] == [kind]
+
+
 def test_a_link_from_a_role_to_its_own_host_is_a_fault_that_never_starts():
     def cut_the_leader_from_itself():
         with world_with("journal") as world:
@@ -235,7 +258,7 @@ class Journals(Subject):
 
 def hunted(*faults, injects=True):
     campaign = Campaign()
-    for run in run_schedules(Journals, (faults, injects), 0, range(2)):
+    for run in run_schedules(Journals, (faults, injects), 0, range(3)):
         campaign.add(run)
     return campaign.judgement
 
@@ -257,11 +280,10 @@ def test_a_hunt_in_a_subject_reports_the_faults_that_never_started():
         "that time; random faults need a longer run"
     )
     assert hunted(struck, Crash("@follower:3", start=NOW)).warnings == (
-        (
-            "no fault of '@follower:3' ever started: make more runs, or longer ones "
-            "(--runs, or a scenario's chaos_s)"
-        ),
+        "no fault of '@follower:3' ever started: check that name, or make more runs or longer ones",
     )
+    for dead in (KillActor("a/jurnal", start=NOW), Crash("b", start=At(100))):
+        assert hunted(struck, dead).exit_status == 3
     with pytest.raises(UnknownHostError, match=r"did you mean '@leader'(?s:.*)schedule 0"):
         hunted(Crash("@leeder", start=NOW))
 

@@ -61,7 +61,7 @@ def _project(tmp_path, monkeypatch):
 def test_accepting_the_first_violation_reveals_the_second(line):
     assert invoke(line)[:2] == (1, {EARLY: False})
     assert invoke(f"{line} --accept-file=known.txt")[:2] == (1, {EARLY: True, LATE: False})
-    assert invoke(f"{line} --accept-file=known.txt --accept={LATE}")[0] == 0
+    assert invoke(f"{line} --accept-file=known.txt --accept={LATE} --accept=goal-unmatched")[0] == 0
 
 
 def test_the_printed_command_gets_past_the_accepted_violation():

@@ -113,7 +113,6 @@ def test_if_the_seed_chooses_the_time_the_advice_is_the_end_of_all_faults(faults
     assert "`after: 30s`" in "".join(outcome.warnings)
 
 
-@pytest.mark.reports("goal-decided-early")
 def test_a_fault_that_struck_nobody_is_not_the_first_one():
     faults = (DeletePods("default/app=wbe", start=At(0.5)), Bounce("n1", start=At(4), end=For(1)))
     goals = (Eventually("early", UP, after=2), Eventually("recovery", UP, after=5))

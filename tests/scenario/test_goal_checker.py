@@ -123,10 +123,10 @@ def test_a_deadline_after_the_end_of_the_run_is_not_said_to_be_missed() -> None:
         (None, False),
         (5, False),
         (5.5, False),
-        pytest.param(6, True, marks=pytest.mark.reports("goal-cut-short")),
+        (6, True),
     ],
 )
-def test_a_period_that_outlasts_the_run_gets_a_warning(until: float | None, *, warns: bool) -> None:
+def test_a_period_that_outlasts_the_run_is_a_gap(until: float | None, *, warns: bool) -> None:
     judge, _, _ = judged(Always("long", Later(-1), until=until), until=5)
     texts = [text for _, text in judge.untested(cast("View", Moment(5.0)))]
     assert ["only until the run ended at 5 s" in text for text in texts] == [True] * warns

@@ -1,4 +1,4 @@
-"""Settings and fields that a run accepts without acting on them give warnings."""
+"""Settings and fields that a run accepts without acting on them give gaps and warnings."""
 
 import pytest
 
@@ -11,7 +11,7 @@ pytestmark = pytest.mark.slow
 
 
 def warnings_of(**fields):
-    return quick(faults=FaultPlan(), goals=(), chaos_s=1, **fields).run().warnings
+    return quick(faults=FaultPlan(), goals=(), chaos_s=1, **fields).run().judgement.warnings
 
 
 @pytest.mark.parametrize(
@@ -22,7 +22,7 @@ def warnings_of(**fields):
         (True, 2, []),
     ],
 )
-def test_the_users_settings_of_missing_components_get_warnings(cloud, most, ignored):
+def test_the_users_settings_of_missing_components_are_gaps(cloud, most, ignored):
     knobs = {"autoscaler.scan_seconds": 7.0, "cloud.failure": 0.0}
     knobs["node-lifecycle.rates.large_zone"] = 50  # an extreme, as a storm would draw it
     pools = (NodePool(count=1, most=most),)
@@ -45,7 +45,7 @@ def test_a_storm_turns_no_knob_of_a_missing_component():
 
 
 @pytest.mark.reports("unsafe-sysctl")
-def test_the_pods_of_a_job_get_warnings_too():
+def test_the_pods_of_a_job_are_checked_too():
     once = job("once", 1, seconds=1)
     sysctls = [{"name": "net.core.somaxconn", "value": "1"}]
     once["spec"]["template"]["spec"]["securityContext"] = {"sysctls": sysctls}
@@ -55,7 +55,6 @@ def test_the_pods_of_a_job_get_warnings_too():
     assert "jobs/once sets the unsafe sysctl" in warning
 
 
-@pytest.mark.reports("hook-duration-guessed")
 def test_only_hooks_of_unknown_duration_get_warnings():
     scripts = {
         "loop": "while pgrep nginx; do\n echo not done\n sleep 1\ndone",
@@ -78,7 +77,6 @@ def test_only_hooks_of_unknown_duration_get_warnings():
     assert warned == ["loop", "condition", "computed", "request"]
 
 
-@pytest.mark.reports("ignored-input")
 def test_the_selector_of_a_metric_gets_a_warning():
     metrics = ({"name": "queue", "selector": {"matchLabels": {"topic": "a"}}}, {"name": "rate"})
     target = {"type": "Value", "value": "1"}
@@ -110,7 +108,7 @@ class Gang(PermitPlugin):
         return Wait(10**9)
 
 
-def test_a_permit_plugin_that_waits_gets_a_warning():
+def test_a_permit_plugin_that_waits_is_a_gap():
     (warning,) = warnings_of(plugins=(Gang,), come_up_s=20)
 
     assert "a Permit plugin has delayed a pod" in warning

@@ -128,7 +128,7 @@ def test_an_open_connection_needs_the_node_at_which_it_has_entered(seed):
 
 @pytest.mark.reports("load-balancer-bypassed")
 def test_a_run_says_that_it_has_not_judged_the_load_balancer():
-    (warning,) = branched(balanced(calls=(Calls("web"),))).coverage.warnings
+    (warning,) = branched(balanced(calls=(Calls("web"),))).judgement.gaps
     assert "bypass the load balancer: give the calls `hosts: [admin]`" in warning
 
 
@@ -152,7 +152,6 @@ def test_a_service_without_a_load_balancer_is_refused_with_advice():
         run(quick(calls=outside()), 0)
 
 
-@pytest.mark.reports("fault-milder-than-real")
 def test_a_run_says_that_a_killed_node_forwards_no_calls():
     outcome = branched(balanced(faults=FaultPlan((Kill("n1", start=At(2), end=For(3)),)), goals=()))
     assert "After Kill, calls to a worker node time out" in "".join(outcome.coverage.limits)

@@ -1,4 +1,4 @@
-"""Whatever a scenario aims at something that does not exist gives an error or a warning."""
+"""Whatever a scenario aims at something that does not exist gives an error or a gap."""
 
 import inspect
 
@@ -99,20 +99,19 @@ def outcome():
 
 
 @pytest.mark.parametrize("kind", GOALS)
-def test_a_goal_that_matches_nothing_gets_a_warning(outcome, kind):
+def test_a_goal_that_matches_nothing_is_a_gap(outcome, kind):
     beginnings = (f"the goal {kind!r} watched nothing", f"the goal {kind!r} names what never")
     assert any(text.startswith(beginnings) for text in outcome.warnings), outcome.warnings
 
 
 @pytest.mark.parametrize("kind", STEPS)
-def test_a_step_that_matches_nothing_gets_a_warning(outcome, kind):
+def test_a_step_that_matches_nothing_is_a_gap(outcome, kind):
     expected = f"the step {aimed_nowhere(kind).summary} matched nothing"
     assert any(text.startswith(expected) for text in outcome.warnings), outcome.warnings
 
 
 @pytest.mark.slow
-@pytest.mark.reports("goal-ambiguous")
-def test_a_goal_that_also_counts_the_pods_of_another_workload_gets_a_warning():
+def test_a_goal_counts_the_pods_of_its_workload_or_else_those_with_its_prefix():
     prefixes = ("web", "web-", "deployment/web", "statefulset/web-db", "statefulset/web")
     outcome = tiny(
         workload=(deployment("web", 1), vocabulary.stateful_set("web-db", 2)),
@@ -121,14 +120,13 @@ def test_a_goal_that_also_counts_the_pods_of_another_workload_gets_a_warning():
         goals=[Always(prefix, vocabulary.Running(prefix, 2)) for prefix in prefixes],
     ).run(keep_going=True)
 
-    assert [goal.met for goal in outcome.goals] == [True, True, False, True, False]
-    ambiguous, unmatched = outcome.warnings
-    assert ambiguous.startswith("the goal 'web' also counts the pods of statefulset/web-db")
+    assert [goal.met for goal in outcome.goals] == [False, True, False, True, False]
+    (unmatched,) = outcome.warnings
     assert unmatched.startswith("the goal 'statefulset/web' watched nothing")
 
 
 @pytest.mark.slow
-def test_a_misspelled_field_of_a_patch_and_a_misspelled_reason_get_warnings():
+def test_a_misspelled_field_of_a_patch_and_a_misspelled_reason_are_gaps():
     script = [vocabulary.Patch("web", patch={"spec": {"replica": 0}}, at_s=1)]
     goals = [Always("no crashes", Not(vocabulary.Waiting("web", "CrashloopBackoff")))]
 
@@ -139,8 +137,7 @@ def test_a_misspelled_field_of_a_patch_and_a_misspelled_reason_get_warnings():
 
 
 @pytest.mark.slow
-@pytest.mark.reports("undeclared-port")
-def test_a_probe_of_a_port_that_the_container_does_not_declare_gets_a_warning():
+def test_a_probe_of_a_port_that_the_container_does_not_declare_is_a_gap():
     def probed(name, port):
         probe = {"httpGet": {"port": port}}
         container = {"ports": [{"containerPort": 8080}], "readinessProbe": probe}
@@ -161,10 +158,11 @@ def test_an_object_for_a_namespace_that_does_not_exist_fails_its_step():
     outcome = quick(workload=(), goals=(), script=script).run()
 
     assert f'namespaces "{NOWHERE}" not found' in outcome.violations[0].text
+    assert outcome.judgement.exit_status == 1
 
 
 @pytest.mark.parametrize("kind", [kind.__name__ for kind in FAULTS])
-def test_a_fault_that_matches_nothing_gets_an_error_or_a_warning(outcome, kind):
+def test_a_fault_that_matches_nothing_gets_an_error_or_a_gap(outcome, kind):
     fault = aimed_nowhere(kind)
     if fault.hosts():
         elsewhere = fault.resolved(lambda name: f"{NOWHERE}-{name}")
@@ -230,17 +228,16 @@ def misspelt():
         "between `default/app=web` and `default/app=wbe`; did you mean `app=web`?",
     ],
 )
-def test_a_warning_names_the_part_and_the_reason(misspelt, warning):
+def test_a_gap_names_the_part_and_the_reason(misspelt, warning):
     assert any(warning in text for text in misspelt.warnings), misspelt.warnings
 
 
 @pytest.mark.reports("goal-not-judged", "step-unmatched")
-def test_a_run_that_tested_something_holds_with_its_warnings(misspelt):
-    assert misspelt.verdict == "held"
-    assert len(misspelt.warnings) == 15
+def test_a_run_that_tested_only_some_parts_is_inconclusive(misspelt):
+    assert misspelt.verdict == "inconclusive"
+    assert len(misspelt.judgement.gaps) == 15
     end = "matched `default/app!=web`; check the fault's pods, and that they run when it starts"
     assert any(text.endswith(end) for text in misspelt.warnings)
-    assert attrs.evolve(misspelt, strict=True).verdict == "inconclusive"
 
 
 def in_shop(obj):
@@ -350,7 +347,7 @@ def test_a_seed_of_a_storm_that_draws_no_fault_holds():
         ("1.29", 0),
     ],
 )
-def test_a_field_that_the_release_did_not_have_is_a_warning(release, warnings):
+def test_a_field_that_the_release_did_not_have_is_a_gap(release, warnings):
     sidecar = {"name": "proxy", "image": "proxy", "restartPolicy": "Always"}
     web = deployment("web", 1)
     web["spec"]["template"]["spec"]["initContainers"] = [sidecar]
@@ -358,12 +355,12 @@ def test_a_field_that_the_release_did_not_have_is_a_warning(release, warnings):
 
     outcome = tiny(topology=topology, workload=(web, vocabulary.job("once", completions=1))).run()
 
-    assert len(outcome.warnings) == warnings
+    assert len(outcome.judgement.gaps) == warnings
     assert all("spec.initContainers.restartPolicy of pods" in text for text in outcome.warnings)
 
 
 @pytest.mark.slow
-def test_an_unsafe_sysctl_gets_a_warning():
+def test_an_unsafe_sysctl_is_a_gap():
     web = deployment("web", 1)
     names = ("net.core.somaxconn", "net/ipv4/tcp_syncookies")
     sysctls = [{"name": name, "value": "1"} for name in names]
@@ -381,8 +378,7 @@ def unwelcome(history):
 
 
 @pytest.mark.slow
-@pytest.mark.reports("nothing-served")
-def test_a_client_that_is_always_refused_gets_a_warning():
+def test_a_client_that_is_always_refused_is_a_gap():
     (warning,) = quick(clients=Clients(unwelcome)).run().warnings
 
     assert "`unwelcome` recorded only refused or unanswered operations" in warning
@@ -395,7 +391,7 @@ def unheard(history):
 
 
 @pytest.mark.slow
-def test_beyond_the_budget_a_client_without_any_answer_gets_only_a_warning():
+def test_beyond_the_budget_a_client_without_any_answer_is_a_gap():
     outcome = quick(clients=Clients(unheard), budget="beyond").run()
 
     assert outcome.violations == ()
@@ -404,12 +400,12 @@ def test_beyond_the_budget_a_client_without_any_answer_gets_only_a_warning():
 
 @pytest.mark.slow
 @pytest.mark.reports("program-idle", "step-unfinished")
-def test_an_upgrade_after_the_end_of_the_run_gets_a_warning(tmp_path):
+def test_an_upgrade_after_the_end_of_the_run_is_a_gap(tmp_path):
     script = tmp_path / "idle.py"
     script.write_text("import asyncio\nasyncio.run(asyncio.Event().wait())\n")
     command = f"python {script}"
     program = CustomProgram(f"{command} 2", name="idle", earlier=command, upgrade_at_s=900)
 
-    warnings = quick(programs=(program,)).run().warnings
+    warnings = quick(programs=(program,)).run().judgement.gaps
 
     assert "`idle` was not upgraded: the run ended before 900 s" in "\n".join(warnings)

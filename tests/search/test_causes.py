@@ -14,6 +14,7 @@ from kactors.cli.common.searching import search_options
 from kactors.cli.main import main
 from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
+from kactors.evidence.verdict import Coverage, judge
 from kactors.faults import At, FaultPlan, For, Pause
 from kactors.faults.injector import Counts
 from kactors.search.campaign import Campaign
@@ -137,13 +138,14 @@ def test_a_subjects_own_signature_comes_before_the_statement_of_an_exception():
 
     assert Toy().finding(outcome).id == "exception:toy:ValueError:key-is-lost"
     assert Signed().finding(outcome).id == "violation:toy:rule-7"
+    assert judge(Coverage(), findings=[Toy().finding(outcome)]).exit_status == 1
 
 
 @pytest.mark.parametrize(
     ("end", "without_violation"),
     [
         (KeyboardInterrupt, "inconclusive"),
-        pytest.param(TimeUp, "held", marks=pytest.mark.reports("cut-off")),
+        pytest.param(TimeUp, "held", marks=pytest.mark.reports("cut-off/limit")),
     ],
 )
 def test_a_violation_survives_the_end_of_its_explanation(end, without_violation):
@@ -159,7 +161,7 @@ def test_a_violation_survives_ctrl_c_while_it_is_announced(tmp_path):
     assert hunt(tmp_path, on_found=press)[2].verdict == "violated"
 
 
-@pytest.mark.reports("runs-left")
+@pytest.mark.reports("runs-left/limit")
 def test_a_search_that_has_runs_left_passes_and_says_so():
     runner = Runner(wanted=2, out_of_time=True)
     judgement = runner.judge(campaign_of(()))
@@ -216,7 +218,7 @@ class Injecting(Subject):
 
 
 @pytest.mark.reports("scenario-empty")
-def test_a_hunt_warns_if_all_its_plans_are_empty():
+def test_a_hunt_has_a_gap_if_all_its_plans_are_empty():
     def warnings_after(runs):
         campaign = Campaign()
         for run in run_schedules(Injecting, (), 0, range(runs)):
@@ -227,12 +229,22 @@ def test_a_hunt_warns_if_all_its_plans_are_empty():
     assert warnings_after(5) == []
 
 
-@pytest.mark.reports("fault-without-effect")
 def test_each_kind_of_fault_without_an_effect_has_its_own_id():
     warnings = untested_faults(campaign_of(()), ["Cut", "Pause"])
 
     assert [warning.fields for warning in warnings] == [{"fault": "Cut"}, {"fault": "Pause"}]
     assert not untested_faults(campaign_of(("lost",)), ["Cut"])
+
+
+def test_a_resumed_hunt_keeps_the_kind_of_each_notice(tmp_path):
+    drawn = Notice("fault-never-started", "the storm started no fault", case="drawn")
+    coverage = Coverage(untested={"storm": drawn}, limits=(drawn, drawn.in_case("")))
+    run = Run(scenario="toy", seed=0, signature="", coverage=coverage)
+    Journal(tmp_path / "runs.jsonl", Run, "", print).add((), 0, run, ())
+
+    resumed = Journal(tmp_path / "runs.jsonl", Run, "", print).find((), 0)
+
+    assert [notice.kind for notice in resumed.coverage.warnings] == ["warning", "warning", "gap"]
 
 
 def test_a_search_whose_runs_all_have_an_accepted_violation_says_so(tmp_path, monkeypatch):

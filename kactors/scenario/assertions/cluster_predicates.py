@@ -157,7 +157,7 @@ class Pending(PodPredicate):
     """Pods have not started. In `Always` without ``until``, the run does not wait for them.
 
     Attributes:
-        prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
+        prefix: a workload, as ``db`` or ``statefulset/db``, or else how the pods' names begin.
         pods: the minimum number of pods.
         because: a part of the scheduler's message, such as ``Insufficient cpu``; any by default.
     """
@@ -207,7 +207,7 @@ class Waiting(PodPredicate):
     """A container waits for a reason, such as ``ImagePullBackOff`` or ``CrashLoopBackOff``.
 
     Attributes:
-        prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
+        prefix: a workload, as ``db`` or ``statefulset/db``, or else how the pods' names begin.
         reason: as ``kubectl get pods`` shows it.
         pods: the minimum number of pods.
     """
@@ -282,7 +282,7 @@ class Running(PodPredicate):
     cut off count, and those of a node that has crashed do not. They need not be `Ready`.
 
     Attributes:
-        prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
+        prefix: a workload, as ``db`` or ``statefulset/db``, or else how the pods' names begin.
         pods: the minimum number of pods.
 
     Example:
@@ -319,7 +319,7 @@ class OnePodEach(PodPredicate):
     """No two pods run under one name at the same time.
 
     Attributes:
-        prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
+        prefix: a workload, as ``db`` or ``statefulset/db``, or else how the pods' names begin.
     """
 
     prefix: str
@@ -342,7 +342,7 @@ class NoPodsDeleted(PodPredicate):
     """No pod that existed at scenario time 0 has been deleted.
 
     Attributes:
-        prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
+        prefix: a workload, as ``db`` or ``statefulset/db``, or else how the pods' names begin.
     """
 
     prefix: str = ""

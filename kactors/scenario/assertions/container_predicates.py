@@ -102,7 +102,7 @@ class Restarts(PodPredicate):
     restart.
 
     Attributes:
-        prefix: the beginning of the names of the pods, or a workload such as ``statefulset/db``.
+        prefix: a workload, as ``db`` or ``statefulset/db``, or else how the pods' names begin.
         at_most: the highest acceptable number of restarts.
     """
 

@@ -159,7 +159,7 @@ def of_file(outcome: Outcome, loaded: LoadedScenario) -> Outcome:
         outcome = attrs.evolve(outcome, replay=str(token))
     # A replay file may be about a failure of the start, which needs neither a goal nor a fault.
     has_passed = not (outcome.new_violations or outcome.interrupted)
-    if has_passed and not loaded.build and _only_starts(loaded.scenario, outcome):
+    if has_passed and not loaded.scenario.is_saved and _only_starts(loaded.scenario, outcome):
         text = (
             "the scenario has no goal, fault or step, so it shows only that its workload starts: "
             "add `goals`, `faults` or a `script`"

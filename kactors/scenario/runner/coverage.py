@@ -84,6 +84,8 @@ def coverage_of(
         untested |= _untested_programs(environment, silent)
     untested |= _unused_images(environment)
     of_faults = lenient_faults(environment, own_faults if random_faults else environment.injectors)
+    if environment.scenario.is_saved:
+        of_faults = (gap.in_case("drawn") for gap in of_faults)
     return Coverage(
         faults_listed=max(listed, int(random_faults)),
         faults_started=started,
@@ -155,8 +157,9 @@ def _untested_faults(environment: RunEnvironment, missed: Sequence[WithoutEffect
             reason = f"never started: {_why_never_started(environment, entry)}"
             reasons[entry.fault] = "fault-never-started", reason
     effective = {fault for fault in faults if fault not in reasons}
-    groups = (group for group in environment.scenario.fault_groups if effective & {*group})
-    in_tested_group = {fault for group in groups for fault in group}
+    scenario = environment.scenario
+    groups = (faults,) if scenario.is_saved else scenario.fault_groups
+    in_tested_group = {fault for group in groups if effective & {*group} for fault in group}
     for fault, (code, reason) in reasons.items():
         is_excused = fault in in_tested_group and not _seems_misspelt(fault, environment)
         text = f"the fault {fault_text(fault)} {reason}"
@@ -282,7 +285,8 @@ def hint_for_step(step: ScriptStep, problem: str, environment: RunEnvironment) -
 def _untested_steps(environment: RunEnvironment) -> Untested:
     view, scenario = environment.view(), environment.scenario
     # The faults that one seed draws may well leave no cluster that could carry out a step.
-    case = "drawn" if scenario.is_drawn and scenario.budget == "beyond" else ""
+    may_be_drawn = scenario.is_drawn or scenario.is_saved
+    case = "drawn" if may_be_drawn and scenario.budget == "beyond" else ""
     not_applied = _names_not_applied(environment)
     for step in scenario.script:
         record = environment.admin.performed.get(repr(step))

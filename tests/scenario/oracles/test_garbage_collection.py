@@ -128,7 +128,7 @@ def test_a_run_goes_on_while_the_collector_has_work_left(stage: Deleting) -> Non
 @pytest.mark.parametrize(
     ("deletions", "idle_s", "is_busy"),
     [
-        pytest.param(10, 0, True, marks=pytest.mark.reports("check-incomplete")),
+        (10, 0, True),
         (9, 0, False),
         (10, 6, False),
     ],

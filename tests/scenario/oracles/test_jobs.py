@@ -4,6 +4,7 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.client.control import STAYED_UNKNOWN
+from kactors.evidence.verdict import Coverage, judge
 from kactors.runtime.probes import Probes
 from kactors.scenario.oracles.jobs import JobCompletions
 from tests.scenario.oracles.stage import Stage, pod
@@ -74,6 +75,7 @@ def test_each_unanswered_creation_turns_one_surplus_completion_into_a_warning(st
     assert stage.findings == []
     (warning,) = stage.scene.limits_met
     assert warning.startswith("Job count has more completions than its spec asks for.")
+    assert judge(Coverage(limits=(warning,))).exit_status == 0
 
     stage.write(done("d"), job(3, completions=1))
 
