@@ -299,10 +299,7 @@ def test_a_hunt_reports_a_missed_role_that_only_some_schedules_name():
     other, late = [Crash("a", start=NOW)], [Crash("@leader", start=At(100))]
 
     assert warnings(other, late, other) == (
-        (
-            "no fault of '@leader' ever started: make more runs, or longer ones (--runs, or "
-            "a scenario's chaos_s)"
-        ),
+        "no fault of '@leader' ever started: check that name, or make more runs or longer ones",
     )
     assert warnings(late, [Crash("@leader", start=NOW)], late) == ()
 

@@ -3,6 +3,7 @@
 import pytest
 
 from kactors.scenario import Apply, Eventually, Patch, Ready, SetImage, deployment, service
+from kactors.scenario.behaviour_checks import ignored_behaviours
 from kactors.scenario.errors import InvalidScenario
 from tests.scenario.tiny import tiny
 
@@ -24,15 +25,20 @@ def test_a_misspelt_key_is_refused(change: dict[str, object]) -> None:
         tiny(**change)
 
 
-def test_an_annotation_without_effect_is_warned_of() -> None:
+def gaps_of(**fields: object) -> str:
+    scenario = tiny(**fields)
+    return "\n".join(ignored_behaviours(scenario.objects, scenario.script))
+
+
+def test_an_annotation_without_effect_is_a_gap() -> None:
     """The run is the same without it."""
     annotations = {"behaviour.kactors.dev/cpu-milli": "100"}
     web = service("web")
     web["metadata"]["annotations"] = annotations
-    with pytest.warns(UserWarning, match="no effect on a Service"):
-        tiny(workload=(deployment("web", 2), web))
-    with pytest.warns(UserWarning, match="no effect without a readinessProbe"):
-        tiny(workload=(deployment("web", 2, behaviour={"ready-seconds": 3}), service("web")))
+    unprobed = deployment("web", 2, behaviour={"ready-seconds": 3})
+
+    assert "no effect on a Service" in gaps_of(workload=(deployment("web", 2), web))
+    assert "no effect without a readinessProbe" in gaps_of(workload=(unprobed,))
 
 
 @pytest.mark.parametrize(
@@ -67,10 +73,10 @@ def test_an_unreadable_value_is_refused(key: str, value: str, remedy: str) -> No
 
 
 @pytest.mark.parametrize("key", ["load-milli", "metric.requests"])
-def test_a_value_that_would_be_ignored_is_warned_of(key: str) -> None:
+def test_a_value_that_would_be_ignored_is_a_gap(key: str) -> None:
     patch = {"metadata": {"annotations": {f"behaviour.kactors.dev/{key}": "many"}}}
-    with pytest.warns(UserWarning, match="no effect: give a"):
-        tiny(script=(Patch("web", kind="services", patch=patch, at_s=1),))
+    step = Patch("web", kind="services", patch=patch, at_s=1)
+    assert "no effect: give a" in gaps_of(script=(step,))
 
 
 @pytest.mark.slow

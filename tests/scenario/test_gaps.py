@@ -115,6 +115,7 @@ SAVED = "{seed: 0, build: an-earlier-one}"
         gap("fault-milder-than-real", {"faults": '[{loss: ["*", "*", 50%], at: 0s, for: 4s}]'}),
         gap("step-unfinished", STUCK_DRAIN),
         warning("step-unfinished/drawn", STUCK_DRAIN | {"faults": STORM}),
+        gap("ignored-input", {"workload": "[{deployment: web, behaviour: {ready-seconds: 1}}]"}),
         gap("step-unmatched", {"script": "[{delete: wbe, at: 1s}]"}),
         gap("nothing-served", {"calls": "[wbe]"}),
         gap("scenario-empty", {"faults": "[]", "goals": "[]"}),
