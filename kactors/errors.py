@@ -52,7 +52,7 @@ class KactorsError(Exception):
 class UntestedWarning(KactorsError, UserWarning):
     """A simulation has left something untested, such as a fault that has had no effect.
 
-    Its arguments are warnings with codes, each of which begins on a new line of its text.
+    Its arguments are gaps and warnings with codes, each of which begins on a new line of its text.
     """
 
     def __str__(self) -> str:

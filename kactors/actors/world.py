@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection
+import warnings
+from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import Any, Self
@@ -15,8 +16,11 @@ from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
 from kactors.actors.world_host import Injectable, WorldHost, check_injectable, zones_of
 from kactors.console.plain_text import listed
+from kactors.errors import UntestedWarning
 from kactors.evidence.digest import Digest
+from kactors.evidence.notice import Notice
 from kactors.evidence.trace import Level, Recorder
+from kactors.evidence.world_findings import BackgroundError
 from kactors.runtime.probes import Probes, probing
 from kactors.runtime.sim import Simulation
 from kactors.runtime.sim.hardware import SimHardware
@@ -75,8 +79,6 @@ class World:
         services: services outside of all hosts, by the types of faults that they support.
         fault_checks: called with each fault of a plan; they raise if this world does not support
             it.
-        given_up: the hosts on which a root supervisor has given up, with the reasons; this ends the
-            host's process like a crash.
 
     Example:
         >>> from kactors.actors import World
@@ -130,13 +132,14 @@ class World:
         self.on_end: list[Callable[[bool], None]] = []
         self.services: dict[type, Any] = {}
         self.fault_checks: list[Callable[[Any], None]] = []
-        self.given_up: list[tuple[str, str]] = []
+        self._given_up: list[tuple[str, str]] = []
+        self._given_up_seen = 0  # how many of them the test has looked at
         self._expect_crashes = expect_crashes
         self._observer = observer
         self._shortcuts = Shortcuts(self, shortcuts) if shortcuts else None
         self._power = True
         self._programs: ProgramWatch | None = None
-        self._has_faults = False
+        self._has_faults = self._has_ended = False
         self._aliases: set[str] = set()
 
     @property
@@ -290,9 +293,19 @@ class World:
         """The virtual time since the run began, in seconds, unaffected by clock faults."""
         return self.simulation.time
 
+    @property
+    def given_up(self) -> list[tuple[str, str]]:
+        """The hosts on which a root supervisor has given up, with the reasons.
+
+        That ends the host's process like a crash. It is a finding, unless the test reads this
+        afterwards.
+        """
+        self._given_up_seen = len(self._given_up)
+        return self._given_up
+
     def _gave_up(self, host: WorldHost, reason: str) -> None:
         """End a host's process because its topmost supervisor has given up."""
-        self.given_up.append((host.name, reason))
+        self._given_up.append((host.name, reason))
         if self.recorder is not None:
             self.recorder.record(host.machine, "", "gave-up", Level.EVENT, reason=reason)
         has_faults = self._has_faults
@@ -302,40 +315,77 @@ class World:
     def close(self) -> None:
         """Cancel all tasks silently; nothing can run in this world afterwards.
 
-        Injected faults that had no effect cause a `kactors.faults.UntestedWarning`, and so do
-        errors that nobody has handled in tasks, callbacks and threads.
+        Injected faults that had no effect cause a `kactors.faults.UntestedWarning`, and so does
+        all that a program has used and that is not simulated.
 
         Raises:
-            AssertionError: such an error is a failed assertion.
+            AssertionError: nobody has handled an error of a task, a callback or a thread, threads
+                are in a deadlock, or a supervisor has given up.
             ProgramError: a program has failed, and the test has not looked at its ``exits``.
         """
+        __tracebackhide__ = True
         self._end(None)
 
     def _end(self, error: BaseException | None) -> None:
         __tracebackhide__ = True
-        programs, self._programs = self._programs, None
-        unhandled = self.simulation.unhandled
-        failed = True
+        if self._has_ended:
+            return
+        self._has_ended = failed = True
         try:
             try:
-                if programs is not None:
-                    programs.finish(error, has_faults=self._has_faults)
-                unhandled.report(error)
+                self._report(error)
                 failed = error is not None
-            except Exception as other:
-                unhandled.report(other)
-                raise
             finally:
                 while self.on_end:
                     self.on_end.pop(0)(failed)
         finally:
-            unhandled.silence()
+            self._programs = None
+            self.simulation.unhandled.silence()
             self.simulation.close()
+
+    def _report(self, error: BaseException | None) -> None:
+        """Raise the findings of the world or note them on its error, and warn of its limits."""
+        __tracebackhide__ = True
+        unhandled = self.simulation.unhandled
+        # A harness reads the supervisors' failures and the hosts' limits itself.
+        is_users = not (unhandled.is_silent or self._expect_crashes)
+        findings = list(self._supervisors_given_up()) if is_users else []
+        try:
+            if self._programs is not None:
+                findings += self._programs.finish(error, has_faults=self._has_faults)
+        except Exception as other:
+            unhandled.report(other, findings)
+            raise
+        unhandled.report(error, findings)
+        if error is None and not unhandled.is_silent:
+            limits = [*self._limits_of_programs(), *(self._limits_of_hosts() if is_users else ())]
+            if limits:
+                warnings.warn(UntestedWarning(*dict.fromkeys(limits)), stacklevel=4)
+
+    def _supervisors_given_up(self) -> Iterator[Exception]:
+        for host, reason in dict(self._given_up[self._given_up_seen :]).items():
+            text = (
+                f"{host} went down, because its supervisor has given up; fix the actor's error, "
+                f"or allow more restarts:\n    {reason}"
+            )
+            yield BackgroundError(Notice("supervisor-gave-up", text, host=host))
+
+    def _limits_of_programs(self) -> Iterator[Notice]:
+        for host in self.hosts.values():
+            for program in host.programs:
+                if not program.may_exit:
+                    yield from program.limits()
+
+    def _limits_of_hosts(self) -> Iterator[Notice]:
+        for host in self.simulation.hosts.values():
+            # A refusal is an exception, too. A program reports it only if it has caught that.
+            yield from (one for one in host.limits_met if one.fields.get("feature") != "refusal")
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, exc_type: object = None, error: Any = None, *_: object) -> None:
+        __tracebackhide__ = True
         self._end(error)
 
     def inject[InjectorT](self, faults: Injectable[InjectorT]) -> InjectorT:

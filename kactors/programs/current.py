@@ -56,10 +56,10 @@ def is_switching(frame: FrameType | None) -> bool:
     return any(caller.f_code.co_qualname == "ProgramThread._switch" for caller in calling(frame))
 
 
-def outside_of_programs(function: Callable[[], object]) -> None:
+def outside_of_programs[T](function: Callable[[], T]) -> T:
     """Call a function with the real clock and files, from a handler that interrupts any code."""
     thread, current.thread = current.thread, None
     try:
-        Context().run(function)
+        return Context().run(function)
     finally:
         current.thread = thread

@@ -23,8 +23,7 @@ class ProgramError(KactorsError):
     A program has failed if it has exited with a status other than 0 and stays down, or exits again
     at each start. An exit that the test has caused with a signal does not count. The world raises
     this error at its end, unless the test has read `Program.exits` since the failure or has passed
-    ``may_fail=True``. In a world with faults the failure is only a warning, unless the program has
-    failed at its start or with an assertion.
+    ``may_fail=True``.
 
     A wait for a server that does not come up raises this error, too.
     """

@@ -45,7 +45,6 @@ from kactors.programs.imports.modules import ModuleGlobals
 from kactors.programs.lives import NOT_EXECUTABLE, Exit, Lives, ProgramHost
 from kactors.programs.loops.loop import ProgramPolicy
 from kactors.programs.patches import library_sockets
-from kactors.programs.patches.locks import deadlocked
 from kactors.programs.placement import ADD_ENV, Attempt, real_processes_around
 from kactors.programs.processes.garbage import own_garbage
 from kactors.programs.processes.interpreter import own_variables
@@ -54,7 +53,6 @@ from kactors.programs.processes.process import Process, ProcessGlobals
 from kactors.programs.python_command import apply_variables
 from kactors.runtime import sleep_forever
 from kactors.runtime.clock import NANOSECONDS
-from kactors.runtime.frames import calling, place
 from kactors.runtime.sim import SimHost
 lazy from kactors.programs.native import NativeProgram
 
@@ -197,13 +195,6 @@ class Program(Lives):
                 f"use `zoneinfo`, or run it {AS_EXECUTABLE}."
             )
             limits.append(Notice("ignored-input", text, input="TZ", of=self.name))
-        if stuck := deadlocked(self.process.threads if self.process else []):
-            places = "".join(f"\n    {place(calling(thread.frame))}" for thread in stuck)
-            text = (
-                f"threads of {self.name} on {self.host.name} wait for each other's locks; let "
-                f"them acquire the locks in the same order. They wait at:{places}"
-            )
-            limits.append(Notice("deadlock", text, program=self.name))
         for library in _LIBRARIES_WITH_FILES_IN_C:
             if library in sys.modules:
                 text = (

@@ -7,15 +7,14 @@ that expects a program to fail, and checks that, needs no option.
 from __future__ import annotations
 
 import signal
-import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from textwrap import indent
 from typing import Final
 
-from kactors.errors import UntestedWarning
 from kactors.evidence.notice import Notice, joint_fields
+from kactors.evidence.world_findings import BackgroundError, raise_findings
 from kactors.programs.errors import ProgramError
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.statements import exception_fields
@@ -27,6 +26,10 @@ _PATIENCE_NS: Final = 60 * NANOSECONDS
 _LINES_SHOWN: Final = 40
 _STOPPED: Final = (128 + signal.SIGINT, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
 """The statuses of programs that somebody has stopped."""
+
+
+class _ExitAfterFault(ProgramError, BackgroundError):
+    """A program has died for good in a world with faults."""
 
 
 class ProgramWatch:
@@ -51,35 +54,41 @@ class ProgramWatch:
         try:
             yield
         except Exception as error:
-            self._raise_for([*filter(_cannot_start, self._programs)], error)
+            if dead := [*filter(_cannot_start, self._programs)]:
+                raise _error_for(dead) from error
             raise
         finally:
             self._waits_forever = False
 
-    def finish(self, error: BaseException | None, *, has_faults: bool) -> None:
-        """Report the programs that have died, at the end of the world.
+    def finish(self, error: BaseException | None, *, has_faults: bool) -> list[Exception]:
+        """Return an error for each program that a fault may have killed, at the end of the world.
 
         Args:
             error: the exception that has ended it.
-            has_faults: whether there were faults, which may explain that a running program fails.
+            has_faults: whether there were faults.
+
+        Raises:
+            ProgramError: a program has died, and no fault explains that.
         """
+        __tracebackhide__ = True
         if error is not None and not isinstance(error, Exception):
-            return
+            return []
         failed = [program for program in self._programs if _has_failed(program)]
         unexplained = [
             one for one in failed if one.ended_at_start or not has_faults or one.assertions
         ]
-        self._raise_for(unexplained, error)
+        if unexplained and error is not None:  # which is probably a mere consequence
+            raise _error_for(unexplained) from error
+        if unexplained:
+            raise_findings([_error_for(unexplained)])
+        exits = [_exit_of(program) for program in failed if program not in unexplained]
         if error is not None:
             for program in self._programs:
                 if program.unnoticed is not None:
                     error.add_note(_describe(program))
                 for hint in program.hints():
                     error.add_note(hint)
-            return
-        limits = (text for program in self._programs for text in program.limits())
-        if untested := (*map(_exit_of, failed), *dict.fromkeys(limits)):
-            warnings.warn(UntestedWarning(*untested), stacklevel=4)
+        return list(map(_ExitAfterFault, exits))
 
     def _limit_waits(self, program: Lives) -> None:
         if _cannot_start(program):
@@ -87,17 +96,16 @@ class ProgramWatch:
 
     def _end_wait(self, program: Lives) -> None:
         if self._waits_forever and _cannot_start(program):
-            self._raise_for([program], None)
+            raise _error_for([program])
 
-    @staticmethod
-    def _raise_for(programs: list[Lives], cause: BaseException | None) -> None:
-        if programs:
-            text = "\n".join(map(_describe, programs))
-            if any(isinstance(program.exits[-1].error, FileNotFoundError) for program in programs):
-                text += "\nTo give a program a file, pass `files` to run_program."
-            text += "\nIf that is expected, pass may_fail=True to run_program."
-            fields = joint_fields(_exit_of(program).fields for program in programs)
-            raise ProgramError(Notice("program-exited", text, **fields)) from cause
+
+def _error_for(programs: list[Lives]) -> ProgramError:
+    text = "\n".join(map(_describe, programs))
+    if any(isinstance(program.exits[-1].error, FileNotFoundError) for program in programs):
+        text += "\nTo give a program a file, pass `files` to run_program."
+    text += "\nIf that is expected, pass may_fail=True to run_program."
+    fields = joint_fields(_exit_of(program).fields for program in programs)
+    return ProgramError(Notice("program-exited", text, **fields))
 
 
 def _has_failed(program: Lives) -> bool:

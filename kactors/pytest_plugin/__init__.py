@@ -42,7 +42,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--kactors-strict",
         action="store_true",
-        help="treat a test with warnings about untested parts as inconclusive, for CI",
+        help="treat a test with a warning as inconclusive, like one with a gap",
     )
     group.addoption(
         "--kactors-keep-going",

@@ -59,6 +59,7 @@ def caller_of(item: pytest.Item) -> Caller:
         replay=item.config.getoption("--kactors-replay"),
         timing=item.config.getoption("--kactors-timing"),
         is_simulated=item.config.getoption("--kactors-simulate"),
+        is_strict=item.config.getoption("--kactors-strict"),
         scope=scope_of(item),
         acceptance=verdicts.acceptance,
         keep_going=item.config.getoption("--kactors-keep-going"),

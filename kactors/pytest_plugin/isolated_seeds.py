@@ -71,14 +71,17 @@ class IsolatedTest(SeededTest):
     Attributes:
         state: the objects that the runs would share.
         ends_ns: the `SeedOutcome.end_ns` of all runs that this process has made, of any test.
+        module: the name of the test's module.
         last_seed: that of the latest run.
     """
 
     state: SharedState
     ends_ns: list[int]
+    module: str
     last_seed: int | None = None
     _passed: dict[int, SeedOutcome] = attrs.field(factory=dict)
     _has_failed: bool = False
+    _knows_intended: bool = False
     _leaves_threads: bool = False
     _first_pass: SeedOutcome | None = None
     _forks_go_on: bool = True
@@ -87,6 +90,8 @@ class IsolatedTest(SeededTest):
     def search(self, name: str) -> None:
         """Do the same as `search_seeds`; unless that fails, repeat a run in this process."""
         __tracebackhide__ = True
+        if self.caller.replay:
+            self._find_intended_errors()
         try:
             search_seeds(self, name)
         except SkipTest:
@@ -124,6 +129,9 @@ class IsolatedTest(SeededTest):
             if isinstance(outcomes, Death) and has_gone_on[0]:
                 self._forks_go_on = False  # which shows the seed that is to blame
                 return self.explore(seed)
+        if isinstance(outcomes, list) and outcomes[0].makers and not self._knows_intended:
+            self._find_intended_errors()
+            return self.explore(seed, kept, longest_ns)
         is_first, self.last_seed = self.last_seed is None, seed
         if isinstance(outcomes, Death):
             text = f"the process that ran seed {seed} {outcomes.why}"
@@ -165,6 +173,27 @@ class IsolatedTest(SeededTest):
         if isinstance(result := in_copy(explain_portably, _RUN_S), Death):
             raise KactorsError(f"the process that ran seed {schedule.seed} {result.why}")
         return result
+
+    def _find_intended_errors(self) -> None:
+        """Find the unhandled errors that the test leaves on purpose.
+
+        A test that was not written for kactors cannot say that it expects them. But it has them
+        without any delay, as in each real run, and it has made them itself.
+        """
+        explore = partial(super().explore, self.seeds.start, ())
+
+        def made_by_test() -> frozenset[str]:
+            go_unseen()
+            makers = explore().makers
+            return frozenset(id_ for id_, maker in makers.items() if self._is_of_test(maker))
+
+        if not isinstance(ids := in_copy(made_by_test, _RUN_S), Death):
+            self.intended = ids
+        self._knows_intended = True
+
+    def _is_of_test(self, maker: str) -> bool:
+        """Return whether a `BackgroundError.maker` is the test, and not the code under test."""
+        return maker in {self.module, "unittest.mock", ""} or maker.rpartition(".")[2] == "conftest"
 
     def _harms_later_tests(self, seed: int, kept: Sequence[str] | None = None) -> bool:
         """Return whether a run leaves threads, and a second one in its process would differ.

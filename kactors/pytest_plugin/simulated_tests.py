@@ -14,7 +14,7 @@ There are two kinds of tests:
 
 * An *isolated* test is an ordinary one, chosen with ``--kactors-simulate`` or the marker
   ``kactors_simulate``. It was not written to be repeated, so its seeds run in forked processes. If
-  it needs something that is not simulated, it is skipped with a warning.
+  it needs something that is not simulated, it is left out, which is a gap.
 * A *decorated* test has ``@simulate``, which stores its settings in the attribute `SETTINGS` of the
   function. Its seeds run in this process. If its fixtures do not work in a world, they are created
   once on the real machine, and only the test's body is simulated.
@@ -136,15 +136,15 @@ class SimulatedTests:
         caller, settings = Caller.current(), _settings_of(item)
         caller.on_search()
         if not isinstance(item, pytest.Function):
-            _leave_out(
-                item, caller, "it is not a Python function, so run it without the simulation"
-            )
+            _leave_out(caller, "it is not a Python function, so run it without the simulation")
         # The limit of pytest-timeout is meant for one run, in real time.
         if cancel := getattr(item.config.hook, "pytest_timeout_cancel_timer", None):
             cancel(item=item)
         fixture_values = _prepare(item, runs, self._fixtures)
         state = self._watch_shared_state(item, fixture_values)
-        test = IsolatedTest(runs.run, settings, caller, runs.around, state, self._ends_ns)
+        test = IsolatedTest(
+            runs.run, settings, caller, runs.around, state, self._ends_ns, item.module.__name__
+        )
         # Threads do not switch within installed packages. Note which of them seem to be under test,
         # so that the user can be told.
         LIKELY_SUBJECTS.update(likely_subjects(item.module))
@@ -152,7 +152,7 @@ class SimulatedTests:
             test.search(item.name)
         except NeedsMachine as need:
             self._fixtures.files.restore()
-            _leave_out(item, caller, str(need))
+            _leave_out(caller, str(need))
         finally:
             LIKELY_SUBJECTS.clear()
         self._warn_of_files()
@@ -284,10 +284,9 @@ def _settings_of(item: pytest.Item) -> Settings:
     return Settings(**marker.kwargs) if marker else Settings()
 
 
-def _leave_out(item: pytest.Item, caller: Caller, reason: str) -> NoReturn:
-    """Skip a test with a warning, which makes it inconclusive in a strict session."""
+def _leave_out(caller: Caller, reason: str) -> NoReturn:
+    """Leave a test out: it is inconclusive, or skipped if its gap is accepted."""
     __tracebackhide__ = True
     notice = Notice("not-simulated", f"The test was not simulated: {reason}", feature="test")
-    strict = item.config.getoption("--kactors-strict")
-    caller.on_verdict(caller.judge(Coverage(limits=(notice,)), strict=strict))
+    caller.on_verdict(caller.judge(Coverage(limits=(notice,))))
     raise pytest.skip.Exception(f"not simulated: {reason}", _use_item_location=True)

@@ -1,13 +1,13 @@
-"""Reports the verdicts of kactors in pytest's terms: as warnings, and as inconclusive tests.
+"""Reports the verdicts of kactors in pytest's terms: as failed and as inconclusive tests.
 
 A *search* runs a test many times, with different seeds or faults. Its verdict is a `Judgement`,
 which has:
 
 * *findings*: the failures that were found. Each has a stable id, by which the user can *accept* it
   as known, with ``--kactors-accept``;
-* *warnings* about parts that were not tested, such as a fault that never had an effect;
+* *gaps* and *warnings* about parts that were not tested, such as a fault that never had an effect;
 * a *reason* if the test is *inconclusive*: nothing failed, but too little was tested for a pass.
-  With ``--kactors-strict``, any warning that is not accepted has that effect.
+  A gap that is not accepted has that effect, and with ``--kactors-strict`` so has a warning.
 
 A search appends its judgement to `Verdicts.pending`. When pytest makes the test's report, the
 judgement is copied into the report's user properties, because pytest-xdist sends these to its
@@ -15,10 +15,11 @@ controller and ``--junit-xml`` writes them. The summary of the session is then b
 reports alone. pytest has no outcome for inconclusive tests, so they fail; if no other test fails,
 the session exits with status 3.
 
-Python's warnings are not used for the output, because a project that turns them into errors would
-fail without having asked for strict mode. A test that builds a simulated `World` by itself, without
-a search, does issue an `UntestedWarning`. For the same reason this becomes a verdict, unless one of
-the user's filters names that class.
+A test that builds a simulated `World` by itself has no search. The world raises its findings,
+unless the session accepts them, and issues an `UntestedWarning` with its gaps and warnings. That
+becomes a verdict, unless one of the user's filters names its class. Python's warnings are not used
+for the output, because a project that turns them into errors would fail for each warning without
+having asked for strict mode.
 """
 
 import json
@@ -26,24 +27,28 @@ import os
 import sys
 import warnings
 from collections.abc import Generator, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final
 
 import pytest
+lazy import attrs
 
 from kactors.errors import UntestedWarning
+from kactors.evidence.world_findings import screening
 from kactors.pytest_plugin.search_settings import read_acceptance
 lazy from kactors.evidence.acceptance import Acceptance
 lazy from kactors.evidence.notice import Notice, as_warning
-lazy from kactors.evidence.verdict import EXIT_STATUS, Coverage, Judgement, judge
+lazy from kactors.evidence.verdict import EXIT_STATUS, Coverage, Judgement, accept_line, judge
 lazy from kactors.pytest_plugin.unused_ids import UnusedIds
 
 # The names of the user properties. `COVERAGE` holds sentences about what a search has tested.
 COVERAGE: Final = "kactors_coverage"
-_WARNING: Final = "kactors_warning"
+_WARNING: Final = "kactors_warning"  # gaps and warnings together
+_GAP: Final = "kactors_gap"
 _FINDING: Final = "kactors_finding"
 _ACCEPTED: Final = "kactors_accepted"
 _INCONCLUSIVE: Final = "kactors_inconclusive"
+_ENDS_RUN: Final = ("test-failed", "test-unfinished")
 _TESTS_NAMED: Final = 5
 """More tests with the same coverage are only counted, unless the session is verbose."""
 # These modules are looked up in `sys.modules` instead of being imported. If no test has imported
@@ -63,13 +68,13 @@ def _properties(judgement: "Judgement") -> list[tuple[str, object]]:
     """Return a verdict as user properties of a report, which are pairs of a name and a value."""
     properties: list[tuple[str, object]] = []
     properties += [(_WARNING, warning.with_id) for warning in judgement.warnings]
+    properties += [(_GAP, gap.with_id) for gap in judgement.gaps]
     properties += [(_FINDING, finding.id) for finding in judgement.findings]
     for finding in judgement.accepted_findings:
         first_line = finding.with_id.partition("\n")[0]
         properties.append((_ACCEPTED, first_line))
-    # A finding with the field "test" is an exception of the test itself, which has ended the run.
-    # Other findings come from a harness, such as that for Raft, whose runs go on after them.
-    if any("test" in finding.fields for finding in judgement.accepted_findings):
+    # An exception of the test itself ends its run. A run goes on after other findings.
+    if any(finding.code in _ENDS_RUN for finding in judgement.accepted_findings):
         properties.append((COVERAGE, "A run with an accepted failure tests nothing after it."))
     # A kactors command that starts pytest sets this variable, and reads the whole verdict back; see
     # `kactors.search.pytest_runs`.
@@ -145,12 +150,15 @@ class Verdicts:
             COVERAGE: {},
             _ACCEPTED: {},
             _WARNING: {},
+            _GAP: {},
         }
         self._inconclusive_tests = 0
         # The running test's `UntestedWarning`s so far, and whether one of its phases has not
         # passed.
         self._untested: list[Notice] = []
         self._has_failed = False
+        # The findings of its own worlds that no report has yet.
+        self._findings: list[Notice] = []
         self.is_within_run = False
         # Finds the accepted ids that match nothing, which make up the verdict of the session.
         self._unused_ids = None
@@ -163,22 +171,33 @@ class Verdicts:
         """The findings and the warnings that the session accepts."""
         return read_acceptance(self._config)
 
-    def _judge(self, warnings: "Sequence[Notice]") -> "Judgement":
-        """Return the verdict for warnings that come from no search."""
+    def _judge(
+        self, warnings: "Sequence[Notice]", findings: "Sequence[Notice]" = ()
+    ) -> "Judgement":
+        """Return the verdict for notices that come from no search."""
         return judge(
             Coverage(),
+            findings=findings,
             warnings=warnings,
             acceptance=self.acceptance,
             strict=self._config.getoption("--kactors-strict"),
             reports_unused=False,
         )
 
+    def _screen(self, item: pytest.Item, error: Exception) -> bool:
+        """Note the finding of a test's own world, and return whether it is accepted."""
+        finding = error.args[0].within(**scope_of(item))
+        self._findings.append(finding)
+        if not (is_accepted := self.acceptance.accepts(finding)):
+            error.add_note(accept_line(finding, "--kactors-accept"))
+        return is_accepted
+
     # The innermost wrapper, so that it runs inside pytest's own capture of warnings.
     @pytest.hookimpl(wrapper=True, trylast=True)
-    def pytest_runtest_protocol(self) -> Generator[None, object, object]:
-        """Collect the warnings of a test about faults without an effect."""
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, object, object]:
+        """Collect the notices of a test's own worlds, and the gaps and warnings of its searches."""
         self._has_failed = False
-        with warnings.catch_warnings():
+        with warnings.catch_warnings(), screening(partial(self._screen, item)):
             filters: Any = warnings.filters
             # A filter is (action, message, category, module, line). Those that name this very class
             # stay in front, and so keep their effect; general ones, as of -W error, do not.
@@ -204,6 +223,7 @@ class Verdicts:
 
         They are judged together, over all worlds of the test, such as Hypothesis's examples.
         """
+        __tracebackhide__ = True
         result = yield from _with_unhandled_errors()
         if untested := sys.modules.get(_UNTESTED):
             untested.report_random_faults()
@@ -230,6 +250,13 @@ class Verdicts:
         caller = sys.modules.get(_CALLER)
         if caller and call.excinfo and isinstance(call.excinfo.value, caller.MissingEvidence):
             self.pending.append(call.excinfo.value.judgement)
+        elif report.failed:  # which must not become merely inconclusive
+            self.pending[:] = [attrs.evolve(judgement, reason="") for judgement in self.pending]
+        findings, self._findings = self._findings, []
+        if findings and not report.failed:  # so the test has expected and caught the others
+            findings = list(filter(self.acceptance.accepts, findings))
+        if findings:
+            self.pending.append(self._judge((), findings))
         # Warnings of the setup wait for the result of the call, because a failure makes them moot.
         if report.when != "setup" and self._untested:
             untested, self._untested = self._untested, []
@@ -254,7 +281,7 @@ class Verdicts:
             self._unused_ids.add(report, scope_of(report))
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
-        """Print what the searches have covered, their accepted findings, and the warnings."""
+        """Print what the searches have covered, the accepted findings, the gaps and warnings."""
         self._print_coverage(terminalreporter)
         self._print_section(terminalreporter, _ACCEPTED, "accepted findings", label="accepted")
         self._print_section(
@@ -287,7 +314,8 @@ class Verdicts:
         for test, texts in self._texts[name].items():
             terminalreporter.line(test)
             for text in texts:
-                terminalreporter.line(f"  {label}: {text}")
+                is_gap = text in self._texts[_GAP].get(test, ())
+                terminalreporter.line(f"  {'gap' if is_gap else label}: {text}")
 
     @pytest.hookimpl(tryfirst=True)  # before the JUnit XML is written
     def pytest_sessionfinish(self, session: pytest.Session) -> None:

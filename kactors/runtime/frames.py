@@ -101,3 +101,22 @@ def is_from_below_python(error: BaseException) -> bool:
     if (origin := _origin(error)) is None:
         return False
     return dis.opname[origin.tb_frame.f_code.co_code[origin.tb_lasti]] != "RAISE_VARARGS"
+
+
+def maker_of(error: BaseException) -> str | None:
+    """Return the module that has raised an error on purpose.
+
+    Returns:
+        Its name; empty if the error was given to a future; None if an operation has failed.
+    """
+    if isinstance(error, BaseExceptionGroup):
+        makers = set(map(maker_of, error.exceptions))
+        return makers.pop() if len(makers) == 1 else None
+    if (origin := _origin(error)) is None:
+        return ""
+    steps = dis.get_instructions(origin.tb_frame.f_code)
+    *before, failed = (step for step in steps if step.offset <= origin.tb_lasti)
+    if failed.opname in {"SEND", "CLEANUP_THROW"}:  # it begins at an `await`
+        return ""
+    has_literal_zero = isinstance(error, ZeroDivisionError) and before[-1].argval == 0
+    return raising_module(error) if failed.opname == "RAISE_VARARGS" or has_literal_zero else None

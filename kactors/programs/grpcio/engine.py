@@ -42,6 +42,11 @@ _VARIABLE: Final = re.compile(
     r"GRPC_(?!VERBOSITY|TRACE|ENABLE_FORK_SUPPORT|DEFAULT_SSL|SINGLE_THREADED)"
 )
 """The environment variables that change the calls of the original core."""
+_TUNING: Final = re.compile(
+    r"grpc-compression|GRPC_POLL_STRATEGY|GRPC_DNS_RESOLVER|grpc\.(keepalive_|http2\.|"
+    r"default_compression_|optimization_target|enable_channelz|enable_census)"
+)
+"""Settings for speed or for noticing a dead peer sooner; without them, no bug stays hidden."""
 _engines: Final[WeakKeyDictionary[Process, ref[Engine]]] = WeakKeyDictionary()
 
 _USE_REAL_GRPCIO: Final = f"To test it, run the program {AS_EXECUTABLE}."
@@ -92,7 +97,10 @@ class Engine:
             f"uses {feature}, which has no effect here; what it changes in grpcio was not tested. "
             f"{_USE_REAL_GRPCIO}"
         )
-        self.process.sockets.rules.report_limit(Notice("ignored-input", text, input=name))
+        case = "tuning" if _TUNING.match(name) else ""
+        self.process.sockets.rules.report_limit(
+            Notice("ignored-input", text, case=case, input=name)
+        )
 
     def warn_of_missing(self, name: str, event: str, reaction: str) -> None:
         """Report an event to which grpcio would react in a way that is not simulated."""

@@ -39,8 +39,8 @@ from kactors.programs.current import current
 from kactors.programs.errors import ProgramError
 from kactors.programs.loops.late_turns import LateTurns
 from kactors.programs.network.network_loop import NetworkLoop
-from kactors.programs.processes.background_errors import NETWORK_ERRORS
 from kactors.programs.processes.clock import read_ns
+from kactors.programs.processes.harmless_errors import is_of_network
 from kactors.programs.processes.signals import LoopDescriptor
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.sim.coroutine_cleanup import CLOSINGS_MAX
@@ -297,7 +297,7 @@ class ProgramTask(asyncio.Task[Any]):
         """Cancel the task; if it has failed, keep its error, which asyncio would mark as read."""
         unread = getattr(self, "_unread", None)
         # Network errors are expected under faults, so a program may discard them in this way.
-        if unread is None or not self._log_traceback or isinstance(unread.error, NETWORK_ERRORS):
+        if unread is None or not self._log_traceback or is_of_network(unread.error):
             return super().cancel(msg)
         unread.is_dropped = True
         # A failed assertion is reported even so. That must happen now, because the usual next step,

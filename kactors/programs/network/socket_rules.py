@@ -28,6 +28,14 @@ lazy from kactors.transport.streams.sim.tcp_stack import TcpStack
 Address = tuple[str, int]
 """An IP address and a port."""
 
+_DECISIVE_OPTIONS: Final = frozenset(
+    {
+        *("SO_RCVTIMEO", "SO_SNDTIMEO", "SO_RCVLOWAT", "SO_OOBINLINE"),
+        *("SO_BINDTODEVICE", "SO_BINDTOIFINDEX", "IP_TRANSPARENT", "TCP_MD5SIG"),
+        *("IP_ADD_SOURCE_MEMBERSHIP", "IP_BLOCK_SOURCE"),
+    }
+)
+"""The options that decide whether a call ends, or which data arrive. Others only tune a socket."""
 _TIME_WAIT_NS: Final = 60_000_000_000
 _time_wait: WeakKeyDictionary[TcpStack, dict[tuple[int, int], int]] = WeakKeyDictionary()
 """The time until which Linux would keep a port busy, by the host's incarnation and the port."""
@@ -74,7 +82,8 @@ class SocketRules:
             f"set the socket option {name}, which has no effect here; what it changes on Linux was "
             "not tested. If the program depends on it, test that on a real machine."
         )
-        self.report_limit(Notice("ignored-input", text, input=name))
+        case = "" if name in _DECISIVE_OPTIONS else "tuning"
+        self.report_limit(Notice("ignored-input", text, case=case, input=name))
 
     # -- ports ---------------------------------------------------------------------------
 

@@ -19,7 +19,7 @@ import socket
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final, NoReturn
-from weakref import ref
+from weakref import WeakSet, ref
 
 from greenlet import GreenletExit
 
@@ -130,6 +130,7 @@ class Sockets:
     Attributes:
         descriptors: those that are open, in the order of their creation.
         pairs: the ends of `socket.socketpair` that loops have watched.
+        accepted: those that ``accept`` has returned.
         has_talked: whether it has sent data, or data or a connection has arrived.
     """
 
@@ -138,14 +139,15 @@ class Sockets:
         self.rules = SocketRules(process.host, process.stack, self._report_limit)
         self.descriptors: dict[int, Descriptor] = {}
         self.pairs: dict[Socket, None] = {}
+        self.accepted: WeakSet[socket.socket] = WeakSet()
         self.has_talked = False
         self._waiting: dict[ProgramThread, Socket | None] = {}
         self._instant_ns = self._waits_at_instant = 0
 
     def _report_limit(self, predicate: Notice) -> None:
         host, name = self.process.host, self.process.name
-        text = f"{name} on {host.name} {predicate}"
-        host.report_limit(Notice(predicate.code, text, **predicate.fields, of=name))
+        text, fields = f"{name} on {host.name} {predicate}", predicate.fields | {"of": name}
+        host.report_limit(Notice(predicate.code, text, case=predicate.case, **fields))
 
     def refuse(self, feature: str) -> NoReturn:
         """Raise the error for a feature of sockets that is not simulated."""

@@ -164,6 +164,7 @@ class TcpSocket(Socket):
         simulated.own, simulated.peer = self.rules.addresses_of_incoming(endpoint)
         simulated._adopt(endpoint)
         Descriptor(accepted.fileno(), simulated, accepted)
+        self.table.accepted.add(accepted)
         return accepted, socket_address(*simulated.peer, self.family)
 
     def connect(self, sock: Any, address: Any) -> None:

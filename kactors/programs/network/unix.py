@@ -297,6 +297,7 @@ class UnixStream(UnixSocket):
             simulated, end = self._backlog.popleft()
             accepted = socket.socket(self.family, self._kind, 0, end.detach())
             Descriptor(accepted.fileno(), simulated, accepted)
+            self.table.accepted.add(accepted)
             self.changed()
             return accepted, simulated.getpeername(accepted)
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from kactors.programs.patches.in_place import allow_changes
 from kactors.programs.patches.replacing import Replacement, replacements_in
-from kactors.programs.processes.background_errors import NETWORK_ERRORS
+from kactors.programs.processes.harmless_errors import is_of_network
 from kactors.runtime.frames import calling
 lazy from kactors.programs.processes.thread import ProgramThread
 
@@ -30,7 +30,7 @@ def _set_error_of_future(thread: "ProgramThread", future: Any, error: Any, /) ->
 def _set_error_of_job(thread: "ProgramThread", future: Any, exception: Any) -> None:
     # With a callback it is passed on to a task, unless that has given up waiting.
     is_given_up = future._done_callbacks or hasattr(future, "_is_given_up")
-    is_excused = is_given_up and isinstance(exception, NETWORK_ERRORS)
+    is_excused = is_given_up and is_of_network(exception)
     if isinstance(exception, BaseException) and not (future.done() or is_excused):
         thread.process.errors.watch(future, exception)
     _fail_job(future, exception)
@@ -39,7 +39,7 @@ def _set_error_of_job(thread: "ProgramThread", future: Any, exception: Any) -> N
 def _give_up_job(_: "ProgramThread", future: Any) -> bool:
     """Cancel a job, as `Executor.map` does with the others after the first error."""
     future._is_given_up = True
-    if (unread := getattr(future, "_unread", None)) and isinstance(unread.error, NETWORK_ERRORS):
+    if (unread := getattr(future, "_unread", None)) and is_of_network(unread.error):
         unread.error = None
     return _cancel_job(future)
 
@@ -59,12 +59,13 @@ def _reading(read: Callable[..., Any]) -> Callable[..., Any]:
     return read_and_mark
 
 
-def _noting(log: Callable[..., None]) -> Callable[..., None]:
+def _noting(log: Callable[..., None], *, is_of_handler: bool = False) -> Callable[..., None]:
     """Let a function that logs the present exception report it, too."""
 
     def note_and_log(thread: "ProgramThread", *arguments: Any, **options: Any) -> None:
         if (error := sys.exception()) is not None:
-            thread.process.errors.add(error)
+            errors = thread.process.errors
+            errors.add(error, case=errors.case_of(error, is_of_handler=is_of_handler))
         log(*arguments, **options)
 
     return note_and_log
@@ -72,7 +73,8 @@ def _noting(log: Callable[..., None]) -> Callable[..., None]:
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for the methods that set, read or print errors."""
-    yield from replacements_in(BaseServer, {"handle_error": _noting(BaseServer.handle_error)})
+    handle_error = _noting(BaseServer.handle_error, is_of_handler=True)
+    yield from replacements_in(BaseServer, {"handle_error": handle_error})
     logger = futures._base.LOGGER  # it gets the errors of a pool's callbacks and initializer
     logs = {name: _noting(getattr(logger, name)) for name in ("exception", "critical")}
     yield from replacements_in(logger, logs)

@@ -2,7 +2,6 @@
 
 import os
 import sys
-import warnings
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from functools import cache
@@ -11,7 +10,6 @@ from importlib.util import spec_from_file_location
 from types import CodeType, ModuleType
 from typing import Any, Final
 
-from kactors.errors import UntestedWarning
 from kactors.evidence.notice import Notice
 from kactors.programs.current import current
 from kactors.programs.errors import AS_EXECUTABLE
@@ -164,6 +162,5 @@ def _checked(name: str) -> Iterator[None]:
         )
         if process.files.host is not None:
             process.files.host.report(text)
-        else:  # of actors, which have no `Program` that would warn at the end
+        else:  # of actors
             process.host.report_limit(text)
-            warnings.warn(UntestedWarning(text), stacklevel=1)

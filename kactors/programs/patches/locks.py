@@ -18,12 +18,13 @@ _allocate: Final[Any] = threading._allocate_lock  # type: ignore[attr-defined]
 class ProgramLock:
     """A lock that lets virtual time pass while it is held by another thread."""
 
-    __slots__ = ("__weakref__", "_lock", "_owner", "_waiting")
+    __slots__ = ("__weakref__", "_lock", "_owner", "_waiting", "is_passed_on")
 
     def __init__(self) -> None:
         self._lock = _allocate()
         self._owner = 0  # a number, which keeps no process alive
         self._waiting: list[ProgramThread] = []
+        self.is_passed_on = False  # whether a thread has released it that had not taken it
 
     def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
         """Acquire the lock; return whether that succeeded."""
@@ -64,6 +65,8 @@ class ProgramLock:
     def release(self) -> None:
         """Release the lock."""
         self._lock.release()
+        if (thread := current.thread) is not None and thread.number != self._owner:
+            self.is_passed_on = True
         if self._waiting:
             self._waiting[0].wake()
 
@@ -105,6 +108,12 @@ def deadlocked(threads: "list[ProgramThread]") -> "list[ProgramThread]":
     while outside := [thread for thread, holder in holders.items() if holder not in holders]:
         for thread in outside:
             del holders[thread]
+    # A lock that is passed on, as among the readers of a readers-writer lock, may be released by
+    # any thread that can still run.
+    if any(thread.wanted is not None and thread.wanted.is_passed_on for thread in holders):
+        others = (thread for thread in threads if thread not in holders)
+        if any(thread.wanted is None or thread.gives_up for thread in others):
+            return []
     return list(holders)
 
 

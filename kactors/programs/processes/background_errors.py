@@ -7,6 +7,9 @@ An error of a callback or a thread is lost at once. That of a future is lost whe
 any more: when the future is freed, or when its process or the world ends. Whichever comes first
 reports it with the time of the failure, so the result does not depend on the garbage collector.
 Nothing here keeps a future alive, or adds a callback to it, which would change the program's turns.
+
+An error is a finding, unless `harmless_errors` knows it as one that correct programs have. So is a
+deadlock of threads, which is looked for when the process or the world ends.
 """
 
 from __future__ import annotations
@@ -15,19 +18,26 @@ import asyncio
 import gc
 import sys
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent import futures
 from functools import partial
+from types import FrameType
 from typing import Any, Final
 
 from greenlet import GreenletExit
 
 from kactors.programs.current import current, outside_of_programs
-from kactors.runtime.sim.unhandled import Origin, Unread, assertion_in
+from kactors.programs.patches.locks import deadlocked
+from kactors.programs.processes.harmless_errors import (
+    NETWORK_ERRORS,  # noqa: F401
+    has_ended_handler,
+    is_of_libraries,
+    is_of_network,
+    will_be_read,
+)
+from kactors.runtime.frames import awaiting, calling, place
+from kactors.runtime.sim.unhandled import DEADLOCK, Origin, Unhandled, Unread, assertion_in
 lazy from kactors.programs.processes.process import Process
-
-NETWORK_ERRORS: Final = (ConnectionError, TimeoutError, EOFError)
-"""Exceptions with which code ends whenever the network fails."""
 
 _ENDINGS: Final = (
     asyncio.CancelledError,
@@ -51,6 +61,7 @@ class BackgroundErrors:
         self.process = process
         self.expected = False
         self._all = process.host.kernel.unhandled
+        self._all.add_process(self)
 
     def origin(self) -> Origin:
         """Return the origin of an error that happens now."""
@@ -67,8 +78,26 @@ class BackgroundErrors:
             return False
         return not hooked or self.process.observer is not None or assertion_in(error) is not None
 
+    def case_of(self, error: BaseException, *, is_of_handler: bool = False) -> str:
+        """Return the `Unhandled.case` of an error that is lost.
+
+        Args:
+            is_of_handler: whether it is known to have ended the handler of one connection.
+        """
+        if not is_of_network(error):
+            return ""
+        accepted = self.process.sockets.accepted
+        if is_of_handler or is_of_libraries(error) or has_ended_handler(error, accepted):
+            return "connection"
+        return ""
+
     def add(
-        self, error: BaseException, origin: Origin | None = None, *, hooked: bool = False
+        self,
+        error: BaseException,
+        origin: Origin | None = None,
+        *,
+        hooked: bool = False,
+        case: str = "",
     ) -> None:
         """Report an error that nobody can handle any more."""
         if not self.counts(error, hooked=hooked):
@@ -76,8 +105,24 @@ class BackgroundErrors:
         if self.process.observer is not None:
             self.process.observer.failed(error)
             return
+        case = case or self.case_of(error)
         # The lines of the traceback are in real files.
-        outside_of_programs(partial(self._all.add, origin or self.origin(), error))
+        outside_of_programs(partial(self._all.add, origin or self.origin(), error, case))
+
+    def deadlock(self) -> Unhandled | None:
+        """Return the deadlock of the process's threads, if they have one."""
+        if self.expected or not (stuck := deadlocked(self.process.threads)):
+            return None
+        places = outside_of_programs(lambda: [place(calling(thread.frame)) for thread in stuck])
+        return Unhandled(DEADLOCK, self.origin(), "\n".join(places), is_assertion=False, fields={})
+
+    def waiting_frames(self) -> Iterator[FrameType]:
+        """Yield the frames of all threads and tasks of the process."""
+        for thread in self.process.threads:
+            yield from calling(thread.frame)
+        for loop in self.process.loops:
+            for task in asyncio.all_tasks(loop):
+                yield from awaiting(task.get_coro())
 
     def add_of_exit(self, error: BaseException) -> list[Unread]:
         """Report an assertion that ends the main thread, for as long as the result is kept."""
@@ -114,18 +159,23 @@ class BackgroundErrors:
             if future._unread is not None:
                 future._unread.report(hooked=hooked)
         elif isinstance(error := context.get("exception"), BaseException):
-            self.add(error, hooked=hooked)
+            # The callback of `asyncio.start_server` names the transport that it then closes.
+            case = self.case_of(error, is_of_handler="transport" in context)
+            self.add(error, hooked=hooked, case=case)
         elif (task := context.get("task")) is not None and self.process.observer is None:
             name = getattr(task.get_coro(), "__qualname__", "a coroutine")
             lost = f"the task of {name} was destroyed while it was pending: keep a reference to it"
-            self.add(RuntimeError(lost), hooked=hooked)
+            # A program that has stopped its loop has no more use for the task.
+            case = "" if task.get_loop().is_running() else "pending"
+            self.add(RuntimeError(lost), hooked=hooked, case=case)
 
     def end(self) -> None:
-        """Report the errors that are unread at the end of the process."""
+        """Report the deadlock and the errors that are unread at the end of the process."""
+        self._all.end_process(self)
         for unread in list(self._all.unread.values()):
             if isinstance(unread, UnreadError) and unread.errors is self:
                 if unread.is_lost():
-                    unread.report()
+                    unread.report(case=unread.case())
                 unread.error = None
 
 
@@ -147,11 +197,11 @@ class UnreadError(Unread):
         if self._loop is None:  # asyncio's futures call their loop's exception handler instead
             self.report()
 
-    def report(self, *, hooked: bool = False) -> None:
+    def report(self, *, hooked: bool = False, case: str = "") -> None:
         """Report the error, at most once."""
         if self.error is not None and self.errors.counts(self.error, hooked=hooked):
             error, self.error = self.error, None
-            self.errors.add(error, self.origin)
+            self.errors.add(error, self.origin, case=case)
 
     def is_lost(self) -> bool:
         """Return whether the error is unhandled if the process ends now."""
@@ -163,6 +213,13 @@ class UnreadError(Unread):
         is_bug = type(self.error).__module__ == "builtins" and not isinstance(self.error, OSError)
         is_expected = self._is_on_its_way(future) or (not is_bug and _is_in_awaited_group(future))
         return self.errors.counts(self.error, hooked=hooked or is_expected)
+
+    def case(self) -> str:
+        """Return the `Unhandled.case` that the error has if the process ends now."""
+        future = self._future()
+        if future is not None and will_be_read(future, self.errors.waiting_frames()):
+            return "pending"
+        return "" if self.error is None else self.errors.case_of(self.error)
 
     def _is_on_its_way(self, future: Any) -> bool:
         """Return whether asyncio is about to hand the error to a task that waits for it."""
@@ -206,8 +263,9 @@ def _keep_gather_from_reading(future: Any) -> None:
 def _pass_to_gather(callback: Any, future: Any) -> None:
     outer = callback.__closure__[callback.__code__.co_freevars.index("outer")].cell_contents
     # Whoever has handled the first error would have handled another one of its class.
-    usual = (*NETWORK_ERRORS, type(getattr(outer, "_exception", None)))
-    is_usual = assertion_in(future._exception) is None and isinstance(future._exception, usual)
+    error, first = future._exception, getattr(outer, "_exception", None)
+    is_alike = is_of_network(error) or isinstance(error, type(first))
+    is_usual = is_alike and assertion_in(error) is None
     if outer is None or not outer.done() or is_usual:
         callback(future)
     else:

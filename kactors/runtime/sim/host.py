@@ -97,7 +97,7 @@ class SimHost(HostState):
     def report_limit(self, text: Notice) -> None:
         """Record that something on this host met a limit of the simulation, which may hide a bug.
 
-        The result of the run shows each distinct sentence once, as a warning.
+        The result of the run shows each distinct sentence once, as a gap or a warning.
         """
         self.limits_met[text] = None
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Callable, Iterable
+from functools import partial
 from pathlib import Path
 
 import attrs
@@ -70,6 +71,7 @@ class Caller:
         runs, seed, max_time_s, faults, jobs, replays: see `kactors.console.search_options`.
         timing: that of ``--kactors-timing``.
         is_simulated: whether ``--kactors-simulate`` is given.
+        is_strict: whether ``--kactors-strict`` is given.
         replay: the text of a `Token`, if only that run is wanted.
         sweeps: the number of those that it has begun.
         awaits_replay: whether all of them were left out, because the replay is of a later one.
@@ -89,6 +91,7 @@ class Caller:
     replays: Path = Path(".kactors")
     timing: TimingName | None = None
     is_simulated: bool = False
+    is_strict: bool = False
     replay: str | None = None
     display: Display = attrs.field(factory=ScriptDisplay)
     acceptance: Acceptance = attrs.field(factory=Acceptance)
@@ -148,7 +151,10 @@ class Caller:
     def conclude(
         self, runner: Runner, summary: str, coverage: Coverage, findings: Iterable[Notice] = ()
     ) -> Judgement:
-        """Show what a search has tested, and return its verdict if that is held or violated.
+        """Show what a search has tested, and return the verdict of its runs: held or violated.
+
+        Its gaps and warnings become an `UntestedWarning`, which tests can filter or expect, and
+        which the pytest plugin judges.
 
         Raises:
             KeyboardInterrupt: it was interrupted before it had found a failure.
@@ -157,13 +163,17 @@ class Caller:
         __tracebackhide__ = True
         coverage = attrs.evolve(coverage, limits=(*coverage.limits, *runner.missing()))
         lost = len(runner.lost) + len(runner.cut_off)
-        judgement = self.judge(coverage, findings, interrupted=runner.interrupted, lost=lost)
+        verdict_of = partial(
+            self.judge, findings=tuple(findings), interrupted=runner.interrupted, lost=lost
+        )
+        judgement = verdict_of(attrs.evolve(coverage, untested={}, limits=()))
         if self.keep_going or not judgement.findings:
             self.display.say(summary)
         if judgement.verdict == "inconclusive":
-            raise KeyboardInterrupt(summary) if runner.interrupted else MissingEvidence(judgement)
+            if runner.interrupted:
+                raise KeyboardInterrupt(summary)
+            raise MissingEvidence(verdict_of(coverage))
         if judgement.verdict == "held":
-            # As Python's warnings, which tests can filter or expect. The plugin judges the rest.
             for warning in coverage.warnings:
                 warnings.warn(warning, UntestedWarning, stacklevel=3)
         self.on_verdict(attrs.evolve(judgement, warnings=()))

@@ -20,6 +20,7 @@ from unittest import SkipTest
 
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice, as_warning
+from kactors.evidence.world_findings import BackgroundError, screening
 from kactors.programs.current import current
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, is_users
@@ -231,14 +232,22 @@ def _loop_of_fixtures() -> asyncio.AbstractEventLoop | None:
 def run_to_end(
     world: World, test: Callable[[], object]
 ) -> tuple[list[BaseException], tuple[Notice, ...]]:
-    """Call a test and end its world; return its errors, and warnings about what was not tested.
+    """Call a test and end its world; return its errors, and its gaps and warnings.
 
-    The first error has ended the run. The others, one for each cause, would be hidden behind it.
+    There is one error for each cause. The first has ended the run, unless it is a
+    `BackgroundError`; those come last.
     """
     failure = None
     own: list[BaseException] = []
     unhandled: list[Unhandled] = []
-    with warnings.catch_warnings(record=True) as caught:
+    in_background: list[BaseException] = []
+
+    def collect(error: Exception) -> bool:
+        if is_collected := isinstance(error, BackgroundError):
+            in_background.append(error)
+        return is_collected
+
+    with warnings.catch_warnings(record=True) as caught, screening(collect):
         warnings.simplefilter("always", UntestedWarning)
         try:
             with world:
@@ -259,12 +268,14 @@ def run_to_end(
             untested += entry.message.args
         else:
             warnings.warn_explicit(entry.message, entry.category, entry.filename, entry.lineno)
-    errors: dict[str, BaseException] = {}
+    causes = in_background
     if failure is not None:
-        background = [AssertionError(one.notice) for one in unhandled if one.is_assertion]
-        for cause in (failure, *parts_of(failure), *own, *background):
-            errors.setdefault(finding_of(cause).id, cause)
-        untested += [one.notice for one in unhandled if not one.is_assertion]
+        assertions = [AssertionError(one.notice) for one in unhandled if one.is_assertion]
+        causes = [failure, *parts_of(failure), *own, *assertions, *in_background]
+        untested += [one.notice for one in unhandled if one.case]
+    errors: dict[str, BaseException] = {}
+    for cause in causes:
+        errors.setdefault(finding_of(cause).id, cause)
     return list(errors.values()), tuple(map(as_warning, (*untested, *world.simulation.limits_met)))
 
 
@@ -294,6 +305,8 @@ def failure_of(part: str, error: BaseException, events: Sequence[Event], world: 
 
 def origin_of(error: BaseException) -> str:
     """Return the class of an error, and the innermost line of the user's code that it has left."""
+    if isinstance(error, BackgroundError):
+        return f"the finding {finding_of(error).code}"
     error = assertion_in(error) or error
     return " at ".join(filter(None, (type(error).__name__, users_line(error))))
 

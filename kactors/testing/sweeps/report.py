@@ -50,6 +50,7 @@ class Failure:
         origin: the class of the error with its line.
         logs: the output of each program.
         finding: its cause, without the name of the test.
+        delay: the virtual seconds by which the check of its run was put off.
     """
 
     what: str
@@ -58,6 +59,7 @@ class Failure:
     events: Sequence[Event]
     logs: Mapping[str, str]
     finding: Notice
+    delay: float = 0.0
 
 
 @attrs.frozen
@@ -153,7 +155,10 @@ def report_of(failure: Failure, aims: Sequence[Aim], stall: float) -> Report:
             if not any(map(_has_line_of_service, (events[index], *earlier[-1:]))):
                 sentence += _last_line(events[:index])
             sentences.append(f"{sentence}. Then")
-    return Report(failure, " ".join(sentences) or "Without any fault,", causes)
+    calm = "Without any fault,"
+    if failure.delay:
+        calm = f"Without any fault, but with a check that comes {failure.delay:g} s later,"
+    return Report(failure, " ".join(sentences) or calm, causes)
 
 
 def _has_line_of_service(event: Event) -> bool:

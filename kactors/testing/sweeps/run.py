@@ -10,8 +10,8 @@ recovery from the first. A fault *strikes* when its point comes.
 `Run` makes one of these runs, in three steps:
 
 1. It calls the workload. A fault may make the workload raise an exception or wait forever. That is
-   not a failure: the workload has *given up*, and the check is left out with a warning. A failed
-   assertion is always a failure.
+   not a failure: the workload has *given up*. A check that needs its result is then left out,
+   which is a gap. A failed assertion is always a failure.
 2. It waits until all faults have struck and ended, and the hosts have recovered.
 3. It calls the check.
 
@@ -35,6 +35,7 @@ import attrs
 
 from kactors.actors import World
 from kactors.evidence.notice import Notice
+from kactors.evidence.world_findings import BackgroundError
 from kactors.faults import FaultPlan
 from kactors.faults.points import Operation, Points
 from kactors.programs.endings import last_lines
@@ -91,6 +92,7 @@ class Outcome:
 
     Attributes:
         failures: one for each cause; the first has ended the run.
+        background: the failures that have not ended it, such as the deadlock of a service.
         gave_up: the reason for which the workload has given up or the test has skipped itself.
         missed: whether the point of a fault never came.
         warnings: the parts that the run has not tested.
@@ -105,6 +107,7 @@ class Outcome:
     """
 
     failures: tuple[Failure, ...] = ()
+    background: tuple[Failure, ...] = ()
     gave_up: Notice | None = None
     missed: bool = False
     warnings: tuple[Notice, ...] = ()
@@ -117,6 +120,11 @@ class Outcome:
     check_events: tuple[Event, ...] = ()
     times: Times = attrs.field(factory=Times)
 
+    @property
+    def all_failures(self) -> tuple[Failure, ...]:
+        """Its failures, and then those in the background."""
+        return (*self.failures, *self.background)
+
 
 class Run:
     """A run of a test with some faults.
@@ -124,15 +132,14 @@ class Run:
     Args:
         aims: the faults with their points; empty for the run without faults.
         world: a world in which the test's setup has started the services. The run closes it.
-        delay: the virtual seconds by which the check is put off, to see the work that comes later.
 
     Attributes:
-        errors: the exceptions of its failures, or that of a skip.
+        errors: the exceptions of its failures and then of those in the background, or of a skip.
     """
 
-    def __init__(self, test: Test, aims: tuple[Aim, ...], world: World, delay: float = 0.0) -> None:
+    def __init__(self, test: Test, aims: tuple[Aim, ...], world: World) -> None:
         self.errors: list[BaseException] = []
-        self._test, self._aims, self._world, self._delay = test, aims, world, delay
+        self._test, self._aims, self._world = test, aims, world
         self._timeline = Timeline(world)
         self._injector: Injector | None = None
         self._programs = programs_of(world)
@@ -162,25 +169,27 @@ class Run:
         self._inject()
         self.errors, untested = run_to_end(self._world, self._run)
         self._test.require_no_further_process(self._world)
-        events, failures = tuple(self._timeline.events), []
+        events = tuple(self._timeline.events)
+        failures, background = [], []
+        is_skipped = False
         for error in self.errors:
             if is_skip(error):
-                self._gave_up = _giving_up(error)
-                break
+                self._gave_up, is_skipped = _giving_up(error), True
+                continue
             failure = failure_of(self._part_that_raised(error), error, events, self._world)
-            failures.append(self._with_cause(failure))
-        # The world only logs this, and nobody sees the log of a run in a forked process.
-        for host, reason in self._world.given_up:
-            text = (
-                f"{host} went down, because its supervisor has given up; fix the actor's error, "
-                f"or allow more restarts:\n    {reason}"
-            )
-            untested += (Notice("supervisor-gave-up", text, host=host),)
+            failure = attrs.evolve(failure, delay=self._test.delay)
+            if isinstance(error, BackgroundError):  # one cause, whichever fault leads to it
+                background.append(failure)
+            elif not is_skipped:
+                failures.append(self._with_cause(failure))
         missed = len(self._struck) < len(self._aims)
         before = events[: self._events_before_check]
-        is_checked = not self._gave_up and (
-            self._test.check is None or "check" in self._error_by_part
-        )
+        if self._test.check is None:
+            is_checked = not self._gave_up
+        else:
+            is_checked = "check" in self._error_by_part and not is_skipped
+        if self._gave_up and is_checked:
+            self._gave_up = self._gave_up.in_case("checked")
         unreached: tuple[str, ...] = ()
         refusals: tuple[Refusal, ...] = ()
         unused_servers: tuple[str, ...] = ()
@@ -196,6 +205,7 @@ class Run:
                     unused_servers = contacts.unused_servers
         return Outcome(
             failures=tuple(failures),
+            background=tuple(background),
             gave_up=self._gave_up,
             missed=missed,
             warnings=untested,
@@ -221,6 +231,11 @@ class Run:
 
         The fields of the finding make up its id, by which failures are grouped and accepted.
         """
+        if self._test.delay:
+            return _of_later_check(failure, self._test)
+        if self._gave_up and "check" in self._error_by_part:
+            remark = f"The workload had given up ({self._gave_up}), which the check must allow for."
+            failure = attrs.evolve(failure, message=f"{failure.message}\n{remark}")
         fields = dict(failure.finding.fields)
         if self._struck:
             aim = self._struck[-1]
@@ -268,8 +283,8 @@ class Run:
             observer.stop()
         if self._injector is not None:
             self._injector.heal()
-        if test.check is not None and not self._gave_up:
-            # The check may have a parameter of any name for the workload's result.
+        # The check may have a parameter of any name for the workload's result.
+        if test.check is not None and not (self._gave_up and wanted_parameters(test.check)):
             arguments = dict.fromkeys(wanted_parameters(test.check), workload.result)
             check = self._call("check", partial(test.check, **arguments))
             check.require_success()
@@ -352,7 +367,7 @@ class Run:
         """Run until all faults have struck and ended, and it has been quiet for `Test.settle`."""
         world, test = self._world, self._test
         # The latest time at which a fault was seen, and at which a fault or a recovery was seen.
-        faults_end = calm_since = world.time + self._delay
+        faults_end = calm_since = world.time + test.delay
         while (
             world.time < calm_since + test.settle
             or self._has_faults()
@@ -374,8 +389,19 @@ class Run:
         return len(self._struck) < len(self._aims) and self._world.time < latest
 
 
+def _of_later_check(failure: Failure, test: Test) -> Failure:
+    """Return the failure of a run whose check was put off; it has passed with the usual one."""
+    advice = (
+        f"Work that begins more than {test.settle:g} s after the workload got no faults: fix that "
+        "work, or let the check allow for it."
+    )
+    text = f"the test fails without any fault if its check comes {test.delay:g} s later. {advice}"
+    finding = Notice("late-work-untested", text)
+    return attrs.evolve(failure, finding=finding, message=f"{failure.message}\n{advice}")
+
+
 def _giving_up(error: BaseException) -> Notice:
-    """Return the warning about an error that has prevented the check; it says where it arose."""
+    """Return the notice of an error that has ended the workload; it says where it arose."""
     return Notice("workload-gave-up", origin_of(error), **exception_fields(error))
 
 

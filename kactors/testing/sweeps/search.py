@@ -52,7 +52,7 @@ class SweepResult:
         core, core_tried: the same for those among them that make up the core.
         second_faults, second_faults_tried: the same for faults during a recovery.
         unchecked: the number of runs in which the workload gave up, so that no check was made.
-        warnings: sentences about what was not tested.
+        warnings: the gaps and the warnings about what was not tested.
     """
 
     points: int
@@ -118,7 +118,8 @@ class Runs:
 
     def without_faults(self, delay: float) -> Outcome:
         """Make a run without faults, whose check is put off by some virtual seconds."""
-        return _alive(self.start.in_copy(lambda world: Run(self.test, (), world, delay).outcome()))
+        test = self.test.put_off(delay)
+        return _alive(self.start.in_copy(lambda world: Run(test, (), world).outcome()))
 
     def brief(self, task: _Task, world: World) -> Outcome:
         """Make a run; leave in its outcome only the events that the search needs."""
@@ -204,8 +205,8 @@ class Sweep:
 
     def begin(self, targets: Targets, calm: Outcome) -> None:
         """Find the faults that fit the run without faults, unless that has failed."""
-        if calm.failures:
-            self._add_failures((), calm.failures)
+        self._add_failures((), calm.all_failures)
+        if calm.failures or self.causes.ends_search:
             return
         self._warnings = {warning.id: warning for warning in calm.warnings}
         reasons = {one.target: one.reason for one in calm.refusals if one.caller == CLIENT}
@@ -219,9 +220,11 @@ class Sweep:
         check_s = (calm.times.check_end_ns - calm.times.check_begin_ns) / NANOSECONDS
         ahead = self._runs.without_faults(delay=max(LATE_WORK_S, check_s))
         order = order_of(targets, calm, ahead)
-        if problem := ahead.gave_up or next((one.finding for one in ahead.failures), None):
+        self._add_failures((), ahead.background)
+        if ahead.gave_up or ahead.failures:
+            # If nothing happens in that time, the check has merely seen something expire.
             if not ahead.times.check_begin_ns or order.has_point_after(calm.times.check_begin_ns):
-                self._warnings["late-work"] = _late_work_untested(problem, self._runs.test)
+                self._add_late_work(ahead)
             calm = ahead = self._runs.without_faults(delay=0)
             if calm.failures:  # or the first fault would get the blame
                 self._add_failures((), calm.failures)
@@ -234,9 +237,21 @@ class Sweep:
         self._left_out = list(_servers_left_out(ahead, targets))
         self._has_begun = True
 
+    def _add_late_work(self, ahead: Outcome) -> None:
+        """Report a run without faults that has not passed with a later check."""
+        self._add_failures((), ahead.failures[:1])
+        if not ahead.failures:
+            text = (
+                f"work that begins more than {self._runs.test.settle:g} s after the workload got "
+                f"no faults, because the test skips itself with a later check ({ahead.gave_up}): "
+                "make the skip independent of the time"
+            )
+            self._warnings["late-work"] = Notice("late-work-untested", text, case="skipped")
+
     def try_core(self, *, second_faults: bool) -> None:
         """Run the trials of the core, until a failure ends the search or a limit is met."""
-        self._try(self._order.core, "faults of the core", wants_recovery=second_faults)
+        if not self.causes.ends_search:
+            self._try(self._order.core, "faults of the core", wants_recovery=second_faults)
 
     def try_rest(self, *, second_faults: bool) -> None:
         """Do the same with the other single faults, and then with second faults."""
@@ -285,15 +300,15 @@ class Sweep:
             )
 
     def _add(self, trial: Trial, outcome: Outcome) -> None:
-        if outcome.failures:
-            self._add_failures(trial.aims, outcome.failures)
-        elif outcome.missed:
-            self._missed.append(trial)
-            return
-        elif outcome.gave_up:
-            self._gave_up.setdefault(outcome.gave_up, []).append(trial)
-        elif outcome.events:
-            self._recoveries.append((trial, outcome.events))
+        self._add_failures(trial.aims, outcome.all_failures)
+        if not outcome.failures:
+            if outcome.missed:
+                self._missed.append(trial)
+                return
+            if outcome.gave_up:
+                self._gave_up.setdefault(outcome.gave_up, []).append(trial)
+            elif outcome.events:
+                self._recoveries.append((trial, outcome.events))
         self._tried.add(trial.aims)
         self._unchecked += not outcome.is_checked
         for warning in outcome.warnings:
@@ -302,6 +317,8 @@ class Sweep:
 
     def _add_failures(self, aims: tuple[Aim, ...], failures: Sequence[Failure]) -> None:
         for failure in failures:
+            if self.causes.ends_search:
+                return
             finding = self._caller.scoped(failure.finding)
             # A second fault that fails alone in the same way does not need the first one.
             fields = {name: value for name, value in finding.fields.items() if name != "phase"}
@@ -309,9 +326,7 @@ class Sweep:
             if any(alone.id == cause for _, cause in self.causes.failures):
                 finding = alone
             self.causes.add_failure(finding, (aims, failure), len(aims))
-            self._caller.announce(finding, self._runs.test.token(aims))
-            if self.causes.ends_search:
-                return
+            self._caller.announce(finding, self._runs.test.put_off(failure.delay).token(aims))
 
     def coverage(self) -> Coverage:
         """Return the warnings, and the evidence that a sweep needs in order to pass."""
@@ -403,13 +418,14 @@ class Sweep:
                 advice = "give its calls a timeout, and let it retry"
             else:
                 advice = "let it retry, or catch the error"
+            lost = "its rest was not tested" if error.case else "the check was not made"
             yield error.reworded(
-                f"the workload gave up ({error}) in {len(trials):,} of the runs, so the check was "
-                f"not made: {advice}\n    {self._example(trials[0])}"
+                f"the workload gave up ({error}) in {len(trials):,} of the runs, so {lost}: "
+                f"{advice}\n    {self._example(trials[0])}"
             )
 
     def _runs_left(self, left: list[Trial]) -> Iterator[Notice]:
-        """Yield a warning if the user's limit has left faults untried.
+        """Yield a notice if the user's limit has left faults untried; of the core, that is a gap.
 
         The default limit gives none, or the machine's speed would decide a strict verdict.
         """
@@ -432,6 +448,7 @@ class Sweep:
                 "runs-left",
                 f"{len(left):,} of {len(self._singles):,} faults were not tried; {which}. "
                 "Raise max_time, or shorten the workload",
+                case="limit",
             )
 
     def _example(self, trial: Trial) -> str:
@@ -462,14 +479,6 @@ def _servers_left_out(outcome: Outcome, targets: Targets) -> Iterator[Notice]:
                 "Let the workload use it, or leave it out of `hosts`"
             )
             yield Notice("host-without-fault", text, host=host)
-
-
-def _late_work_untested(problem: Notice, test: Test) -> Notice:
-    text = (
-        f"work that begins more than {test.settle:g} s after the workload got no faults, because "
-        f"the test does not pass with a later check: raise `settle` to see why\n    {problem}"
-    )
-    return Notice("late-work-untested", text)
 
 
 def check_evidence(*, was_made: bool) -> Evidence:

@@ -17,6 +17,7 @@ from kactors.console.search_options import SETTINGS
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
+from kactors.evidence.world_findings import BackgroundError
 from kactors.faults.checks import is_number
 from kactors.programs.processes.garbage import series_of_worlds
 from kactors.runtime.sim.timing import TOGETHER_NS, Purpose, TimingName, timing_named
@@ -98,6 +99,8 @@ class SeedOutcome:
         file_of_process: that of its `HostFiles`.
         has_left_threads: that of its `Call`.
         end_ns: the time at which it has ended, which is not before any reading of a clock.
+        makers: for the id of each unhandled error that was made on purpose, its
+            `BackgroundError.maker`.
     """
 
     schedule: Token
@@ -110,6 +113,7 @@ class SeedOutcome:
     file_of_process: str
     has_left_threads: bool
     end_ns: int
+    makers: dict[str, str]
 
 
 @attrs.define
@@ -118,6 +122,7 @@ class SeededTest(Subject[Token, SeedOutcome]):
 
     Attributes:
         around: returns the context of each run, which lasts beyond the end of its world.
+        intended: the ids of the unhandled errors that the test is known to leave on purpose.
     """
 
     parts = (items_of("kept"),)
@@ -126,6 +131,7 @@ class SeededTest(Subject[Token, SeedOutcome]):
     settings: Settings
     caller: Caller
     around: Callable[[], AbstractContextManager[None]]
+    intended: frozenset[str] = attrs.field(default=frozenset(), init=False)
 
     @property
     def seeds(self) -> range:
@@ -222,8 +228,17 @@ class SeededTest(Subject[Token, SeedOutcome]):
         with self.around():
             errors, untested = run_to_end(world, run)
         violation, findings = None, []
+        makers = {
+            finding_of(error).id: error.maker
+            for error in errors
+            if isinstance(error, BackgroundError) and error.maker is not None
+        }
         for error in errors:
-            findings.append(self.caller.scoped(finding_of(error)))
+            finding = finding_of(error)
+            if finding.id in self.intended:
+                untested += (_as_intended(finding),)
+                continue
+            findings.append(self.caller.scoped(finding))
             if is_skip(error) or not self.caller.accepts(findings[-1]):
                 violation = error
                 break
@@ -240,7 +255,17 @@ class SeededTest(Subject[Token, SeedOutcome]):
             host.files.file_of_process,
             has_left_threads,
             max(kernel.now_ns, kernel.read_ns),
+            makers,
         )
+
+
+def _as_intended(finding: Notice) -> Notice:
+    """Return the finding of an unhandled error as a warning, with other advice in its last line."""
+    report = finding.rpartition("\n")[0]
+    advice = (
+        "The test has this error even without any delay. If it means to, let it read the error."
+    )
+    return finding.reworded(f"{report}\n    {advice}").in_case("intended")
 
 
 @overload

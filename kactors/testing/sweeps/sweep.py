@@ -60,8 +60,8 @@ def sweep(
 
     Args:
         setup: adds the hosts, and starts their programs and actors. It is called several times.
-        workload: uses the services. If it raises an exception other than a failed assertion, the
-            run is reported as not checked.
+        workload: uses the services. If it raises an exception other than a failed assertion, a
+            check that takes its result is not made, which is a gap.
         check: asserts what must hold after the faults; it may take the workload's result.
         hosts: those that get faults; by default all but ``client``.
         kinds: the classes of the faults, of `SWEEP_KINDS`.
@@ -246,12 +246,12 @@ def _report(
     runs: Runs, runner: Runner, aims: tuple[Aim, ...], failure: Failure, caller: Caller
 ) -> str:
     """Save the files of a failure, and return its report."""
-    test, doubt = runs.test, ""
+    test, doubt = runs.test.put_off(failure.delay), ""
     if aims and not runner.interrupted and not runner.is_late():
         # This shows whether it repeats, and gives pytest's assertions, which workers of Dask lack.
         with in_time(runner, "the repetition of a failure"):
             outcome = runs.start.in_copy(partial(runs.outcome, aims))
-            for again in outcome.failures if isinstance(outcome, Outcome) else ():
+            for again in outcome.all_failures if isinstance(outcome, Outcome) else ():
                 if again.finding.id == failure.finding.id:
                     failure = again
                     break
@@ -281,9 +281,9 @@ def _replay(runs: Runs, aims: tuple[Aim, ...], caller: Caller) -> None:
         check_evidence(was_made=outcome.is_checked),
     )
     coverage = Coverage(limits=warnings, evidence=evidence)
-    findings = [failure.finding for failure in outcome.failures]
+    findings = [failure.finding for failure in outcome.all_failures]
     caller.conclude(Runner(), f"Only the run {test.token(aims)} was made.", coverage, findings)
-    for error, failure in zip(errors, outcome.failures, strict=False):
+    for error, failure in zip(errors, outcome.all_failures, strict=False):
         if not caller.accepts(failure.finding):
             struck = [aim for aim in aims if any(map(aim.is_at, outcome.events))]
             report = report_of(failure, struck, test.stall)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection
 from typing import Any, Final
 from urllib.parse import quote, unquote
@@ -20,6 +21,7 @@ from kactors.testing.sweeps.timeline import CLIENT
 _START_S: Final = 1.0
 """The time that services get to start after the setup."""
 _PROCESS: Final = "process/"
+_LATER: Final = "later/"
 
 
 @attrs.frozen
@@ -31,6 +33,7 @@ class Test:
         real_processes: the hosts and the names of the commands that are known to need one.
         named_processes: those of them that a token names, because the run without faults does
             not show their need.
+        delay: the virtual seconds by which the check is put off, to see the work that comes later.
     """
 
     __test__ = False
@@ -45,6 +48,7 @@ class Test:
     number: int
     real_processes: frozenset[tuple[str, str]] = frozenset()
     named_processes: tuple[tuple[str, str], ...] = ()
+    delay: float = 0.0
 
     @property
     def name(self) -> str:
@@ -57,7 +61,8 @@ class Test:
             _PROCESS + "/".join(quote(part, safe="") for part in program)
             for program in self.named_processes
         )
-        return Token(self.seed, (*map(str, aims), *processes), self.number)
+        later = [f"{_LATER}{self.delay!r}".removesuffix(".0")] if self.delay else []
+        return Token(self.seed, (*map(str, aims), *processes, *later), self.number)
 
     def replaying(self, token: Token) -> tuple[Test, tuple[Aim, ...]]:
         """Return the test and the faults that a token names."""
@@ -66,9 +71,15 @@ class Test:
             if text.startswith(_PROCESS):
                 host, _, name = text.removeprefix(_PROCESS).partition("/")
                 test = test.with_processes([(unquote(host), unquote(name))], named=True)
+            elif later := re.fullmatch(rf"{_LATER}(\d+(\.\d+)?)", text):
+                test = test.put_off(float(later[1]))
             else:
                 aims.append(Aim.parse(text))
         return test, tuple(aims)
+
+    def put_off(self, delay: float) -> Test:
+        """Return the test whose check comes some virtual seconds later."""
+        return attrs.evolve(self, delay=delay)
 
     def with_processes(self, programs: Collection[tuple[str, str]], *, named: bool) -> Test:
         """Return the test in which further commands have real processes from their start."""

@@ -53,6 +53,9 @@ _REMEDIES: Final = {
     "image-volume": "Give an archive of that image in the same way as the other images.",
 }
 
+#: Features that are assumed to work, as they nearly always do; they get a warning, and no gap.
+_ASSUMED: Final = frozenset({"file-capabilities", "huge-pages", "mountOptions", "nfs"})
+
 #: Features that are not simulated, each with the middle of its warning.
 _Limits = Iterator[tuple[str, str]]
 
@@ -81,10 +84,12 @@ def watch_limits(
         limits += _of_mount(program, pod, mount, volume)
         if is_in_memory(volume):
             in_memory[mount["name"]] = None
-    for feature, limit in limits:
+    for feature, clause in limits:
         remedy = _REMEDIES.get(feature, "Test that on a real cluster.")
-        text = f"{subject} {limit} would go unnoticed. {remedy}"
-        program.host.report_limit(Notice("not-simulated", text, feature=feature, of=subject))
+        text = f"{subject} {clause} would go unnoticed. {remedy}"
+        case = "assumed" if feature in _ASSUMED else ""
+        limit = Notice("not-simulated", text, case=case, feature=feature, of=subject)
+        program.host.report_limit(limit)
     if in_memory and program.options.memory_limit:
         name = f"memory of {program.label}"
         program.host.spawn(_watch_memory, program, subject, list(in_memory), name=name)
