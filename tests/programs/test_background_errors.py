@@ -17,6 +17,7 @@ import pytest
 
 from kactors.actors import World
 from kactors.errors import UntestedWarning
+from kactors.evidence.world_findings import BackgroundError
 from kactors.faults import At, For, Reboot
 from kactors.programs import ProgramError
 
@@ -54,11 +55,22 @@ def in_world(main, *, as_program=False, **options):
     assert kept
 
 
-def warning_of(main, **options):
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always", UntestedWarning)
-        in_world(main, **options)
-    return "".join(str(item.message) for item in caught if item.category is UntestedWarning)
+def finding_of(main, **options):
+    """Return the text of the finding, or an empty one if the world has no notice at all."""
+    try:
+        with warnings.catch_warnings(action="error", category=UntestedWarning):
+            in_world(main, **options)
+    except BackgroundError as error:
+        return str(error)
+    return ""
+
+
+def case_of(main):
+    """Return the case of the only warning of a program."""
+    with pytest.warns(UntestedWarning) as caught:
+        in_world(main, as_program=True)
+    ((warning,),) = (one.message.args for one in caught if one.category is UntestedWarning)
+    return warning.case
 
 
 async def forgotten_task(error):
@@ -188,11 +200,11 @@ both_ways = pytest.mark.parametrize("as_program", [False, True], ids=["call", "p
 @pytest.mark.slow
 @both_ways
 @pytest.mark.parametrize("place", PLACES)
-def test_an_assertion_fails_the_test_and_another_error_is_one_warning(place, as_program):
+def test_an_assertion_or_another_error_fails_the_test_once(place, as_program):
     with pytest.raises(AssertionError, match=r"(?s)nobody has handled AssertionError.*planted"):
         in_world(lambda: place(AssertionError("planted")), as_program=as_program)
 
-    text = warning_of(lambda: place(LookupError("planted")), as_program=as_program)
+    text = finding_of(lambda: place(LookupError("planted")), as_program=as_program)
 
     assert text.count("nobody has handled") == 1
     assert "times" not in text
@@ -211,7 +223,7 @@ def test_a_wait_for_other_workers_does_not_excuse_a_bug():
         workers = fail_after(1, KeyError()), asyncio.sleep(100)
         return asyncio.gather(*workers, return_exceptions=True)
 
-    assert "handled KeyError" in warning_of(main)
+    assert "handled KeyError" in finding_of(main)
 
 
 def test_cancelling_and_gathering_at_the_end_does_not_hide_an_assertion():
@@ -229,10 +241,9 @@ def test_the_error_of_an_exit_function_is_reported():
     async def main():
         atexit.register(fail, LookupError())
 
-    assert "handled LookupError" in warning_of(main, as_program=True)
+    assert "handled LookupError" in finding_of(main, as_program=True)
 
 
-@pytest.mark.reports("unhandled-error")
 def test_a_repeated_error_is_reported_once_with_its_count_and_its_first_time():
     async def main():
         kept = asyncio.create_task(fail_after(0.5, LookupError("first")))
@@ -240,7 +251,7 @@ def test_a_repeated_error_is_reported_once_with_its_count_and_its_first_time():
             await forgotten_task(LookupError("later"))
         return kept
 
-    heading, details, *_, last, advice = warning_of(main, as_program=True).splitlines()
+    heading, details, *_, last, advice = finding_of(main, as_program=True).splitlines()
 
     assert heading.startswith("nobody has handled LookupError at test_background_errors.py:")
     assert heading.endswith(" in fail (shop on a)")
@@ -259,7 +270,7 @@ def test_the_report_does_not_depend_on_the_garbage_collector():
         if collect:
             gc.collect()
 
-    assert warning_of(lambda: main(collect=True)) == warning_of(lambda: main(collect=False)) != ""
+    assert finding_of(lambda: main(collect=True)) == finding_of(lambda: main(collect=False)) != ""
 
 
 def test_a_failed_task_is_not_kept_alive():
@@ -269,7 +280,7 @@ def test_a_failed_task_is_not_kept_alive():
         gc.collect()
         assert task() is None
 
-    assert warning_of(main)
+    assert finding_of(main)
 
 
 @pytest.mark.parametrize("place", [kept_task, kept_job])
@@ -395,7 +406,7 @@ async def own_hooks():
     ],
 )  # fmt: skip
 def test_a_handled_or_ordinary_error_is_not_reported(main):
-    assert not warning_of(main)
+    assert not finding_of(main)
 
 
 def test_the_cleanup_of_a_killed_program_is_not_reported():
@@ -447,7 +458,7 @@ def test_an_error_that_a_handler_passes_on_is_reported():
         loop.set_exception_handler(type(loop).default_exception_handler)
         await callback(LookupError())
 
-    assert "handled LookupError" in warning_of(main)
+    assert "handled LookupError" in finding_of(main)
 
 
 def test_an_error_in_a_server_of_a_command_is_reported(tmp_path):
@@ -462,7 +473,7 @@ def test_an_error_in_a_server_of_a_command_is_reported(tmp_path):
     world.add_host("a").run_program(f"python {script}")
     world.run_for(2)
 
-    with pytest.warns(UntestedWarning, match=r"ZeroDivisionError at shop.py:2 .* \(shop on a\)"):
+    with pytest.raises(BackgroundError, match=r"ZeroDivisionError at shop.py:2 .* \(shop on a\)"):
         world.close()
 
 
@@ -495,9 +506,117 @@ def test_an_exception_of_the_code_that_a_reboot_runs_is_reported():
     world.inject(Reboot("a", start=At(1), end=For(1)))
     world.run_for(3)
 
-    with pytest.warns(UntestedWarning, match="nobody has handled LookupError"):
+    with pytest.raises(BackgroundError, match="nobody has handled LookupError"):
         world.close()
 
 
+class Wrapped(Exception):
+    """The error of a library for any failure of the network."""
+
+
+def fail_wrapped(*_):
+    try:
+        fail(ConnectionResetError())
+    except OSError:
+        raise Wrapped from None
+
+
+async def thread_of_connection(error):
+    with socket.create_server(("", 7000)) as server, socket.create_connection(("a", 7000)):
+        with server.accept()[0] as connection:
+            threading.Thread(target=lambda _connection: fail(error), args=(connection,)).start()
+            await asyncio.sleep(1)
+
+
+async def task_of_connection(error):
+    class Session:
+        def __init__(self, _reader, writer):
+            self.writer = writer
+            self.task = asyncio.create_task(self.run())
+
+        async def run(self):
+            self.writer.close()
+            fail(error)
+
+    await say_hello(await asyncio.start_server(Session, port=7000))
+
+
+HANDLERS = [connection_handler, handler_of_socketserver, thread_of_connection, task_of_connection]
+
+
+@pytest.mark.parametrize("place", HANDLERS)
+def test_the_handler_of_a_connection_may_end_with_an_error_of_the_network_only(place):
+    assert case_of(lambda: place(ConnectionResetError())) == "connection"
+    assert "handled KeyError" in finding_of(lambda: place(KeyError()))
+
+
+@pytest.mark.parametrize("place", [forgotten_task, kept_task, thread, timer])
+def test_other_work_must_survive_an_error_of_the_network(place):
+    assert "handled ConnectionResetError" in finding_of(lambda: place(ConnectionResetError()))
+
+
+def test_a_library_may_wrap_an_error_of_the_network_but_a_mistake_in_its_handling_is_a_finding():
+    async def serve(handle):
+        async def handler(*_):
+            handle()
+
+        await say_hello(await asyncio.start_server(handler, port=7000))
+
+    def mishandle():
+        try:
+            fail(ConnectionResetError())
+        except OSError:
+            {}.pop("connection")
+
+    assert case_of(lambda: serve(fail_wrapped)) == "connection"
+    assert "handled KeyError" in finding_of(lambda: serve(mishandle))
+
+
+async def awaits_later():
+    task = await kept_task(LookupError())
+    await asyncio.sleep(100)
+    await task
+
+
+async def gathers_later():
+    tasks = [await kept_task(LookupError())]
+    await asyncio.sleep(100)
+    await asyncio.gather(*tasks)
+
+
+async def cancels_later():
+    task = await kept_task(LookupError())
+    await asyncio.sleep(100)
+    task.cancel()
+    await task
+
+
+async def only_keeps():
+    tasks = [await kept_task(LookupError())]
+    await asyncio.sleep(100)
+    tasks.clear()
+
+
+@pytest.mark.parametrize(
+    ("main", "cases"),
+    [
+        (awaits_later, ["pending"]),
+        (gathers_later, ["pending"]),
+        (cancels_later, [""]),
+        (only_keeps, [""]),
+    ],
+)
+@pytest.mark.parametrize("crashes", [False, True])
+def test_an_error_is_no_finding_if_the_program_was_going_to_read_it(main, cases, crashes):
+    with World() as world:
+        world.simulation.unhandled.silence()
+        world.add_host("a").run_program(main)
+        world.run_for(5)
+        if crashes:
+            world.crash("a")
+
+        assert [error.case for error in world.simulation.unhandled.so_far()] == cases
+
+
 def test_may_fail_expects_all_errors_of_a_program():
-    assert not warning_of(lambda: kept_task(AssertionError()), as_program=True, may_fail=True)
+    assert not finding_of(lambda: kept_task(AssertionError()), as_program=True, may_fail=True)

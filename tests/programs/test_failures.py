@@ -86,8 +86,7 @@ def test_a_client_reports_the_failure_and_does_not_wait_forever(retries: bool) -
         world.call("a", connect)
 
 
-@pytest.mark.reports("program-exited")
-def test_a_later_failure_is_an_error_unless_faults_may_explain_it() -> None:
+def test_a_later_failure_is_an_error_even_if_a_fault_may_explain_it() -> None:
     with (
         pytest.raises(ProgramError, match=r"after 5.000 s:\n +out of luck"),
         start(fail_later) as w,
@@ -97,7 +96,7 @@ def test_a_later_failure_is_an_error_unless_faults_may_explain_it() -> None:
     world = start(fail_later)
     world.crash(world.add_host("b").name)
     world.run_for(10)
-    with pytest.warns(UntestedWarning, match="out of luck"):
+    with pytest.raises(ProgramError, match="out of luck\n +A fault may have caused this"):
         world.close()
 
 
@@ -118,8 +117,7 @@ def test_a_server_for_its_own_host_is_a_note_of_a_failed_test() -> None:
         raise KeyError
 
 
-@pytest.mark.reports("not-simulated")
-def test_a_library_that_writes_real_files_is_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_library_that_writes_real_files_is_a_gap(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "lmdb", ModuleType("lmdb"))
 
     with pytest.warns(UntestedWarning, match="lmdb is written in C"):

@@ -39,7 +39,7 @@ from kactors.faults import (
 from kactors.programs import ProgramError
 from kactors.programs.current import current
 from tests.programs.executables import need_executables
-from tests.programs.running import run
+from tests.programs.running import run, status_of
 
 STATE = Path("/var/lib/kactors-test/state")
 
@@ -324,7 +324,7 @@ def test_sqlite_keeps_its_commits_on_the_host_and_that_is_reported(journal: str)
             finally:
                 database.commit()
 
-    with pytest.warns(UntestedWarning, match="spared app.db"), World() as world:  # noqa: PT031
+    with pytest.warns(UntestedWarning, match="spared app.db") as caught, World() as world:  # noqa: PT031
         for name in ("a", "b"):
             world.add_host(name).run_program(main)
         for power in (False, True):
@@ -333,6 +333,7 @@ def test_sqlite_keeps_its_commits_on_the_host_and_that_is_reported(journal: str)
             world.hosts["a"].machine.restart()
         world.run_for(1)
 
+    assert status_of(caught) == 3
     assert counts == [0, 0, 1, 2]
     assert not Path("app.db").exists()
 

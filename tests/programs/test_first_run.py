@@ -20,7 +20,7 @@ import pytest
 
 from kactors.actors import World
 from kactors.errors import UntestedWarning
-from tests.programs.running import run
+from tests.programs.running import run, status_of
 
 _numbers = count()
 _IMPORTS = "import functools, os, random, socket, threading, time, uuid\n"
@@ -178,12 +178,15 @@ def test_a_late_import_shifts_no_numbers(install: Install, kind: str) -> None:
 @pytest.mark.parametrize("kind", ["loop", "program"])
 @pytest.mark.parametrize("source", ["time.sleep(1)", "threading.Timer(1, int).start()"])
 @pytest.mark.reports("may-not-repeat")
-def test_a_late_import_that_waits_or_starts_something_gives_a_warning(
+def test_a_late_import_that_waits_or_starts_something_is_a_gap(
     install: Install, kind: str, source: str
 ) -> None:
     name = install(source)
-    with pytest.warns(UntestedWarning, match=f"{name} waits, or starts .* may not repeat"):
+    with pytest.warns(
+        UntestedWarning, match=f"{name} waits, or starts .* may not repeat"
+    ) as caught:
         result_of(lambda: importlib.import_module(name), kind)
+    assert status_of(caught) == 3
 
 
 def test_the_hardware_address_is_that_of_the_host() -> None:

@@ -14,21 +14,28 @@ import attrs
 import pytest
 
 from kactors.actors import World
+from kactors.evidence.world_findings import BackgroundError, screening
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
 def run(tmp_path):
-    def output_and_warnings(source, **environment):
+    def output_and_notices(source, **environment):
         (tmp_path / "main.py").write_text(f"import threading, time\n{dedent(source)}")
-        with warnings.catch_warnings(record=True, action="always") as warned, World() as world:
+        findings = []
+        with (
+            screening(lambda error: findings.append(error) is None),
+            warnings.catch_warnings(record=True, action="always") as warned,
+            World() as world,
+        ):
             host = world.add_host("a")
             program = host.run_program(f"python {tmp_path / 'main.py'}", environment=environment)
             world.run_for(60)
-        return program.output.strip(), "\n".join(str(warning.message) for warning in warned)
+        notices = (*findings, *(warning.message for warning in warned))
+        return program.output.strip(), "\n".join(map(str, notices))
 
-    return output_and_warnings
+    return output_and_notices
 
 
 @pytest.mark.parametrize("mode", ["rb", "r", "rwb"])
@@ -115,9 +122,9 @@ def test_sqlite_refuses_another_thread(run, call, checks, result):
 
 @pytest.mark.parametrize(
     ("order", "is_stuck"),
-    [pytest.param("b, a", True, marks=pytest.mark.reports("deadlock")), ("a, b", False)],
+    [("b, a", True), ("a, b", False)],
 )
-def test_threads_that_wait_for_each_others_locks_give_a_warning(run, order, is_stuck):
+def test_threads_that_wait_for_each_others_locks_are_reported(run, order, is_stuck):
     source = f"""
         a, b = threading.Lock(), threading.RLock()
         def take(first, second):
@@ -133,6 +140,42 @@ def test_threads_that_wait_for_each_others_locks_give_a_warning(run, order, is_s
     assert warning.count("main.py:7") == 2 * is_stuck
 
 
+def test_a_crash_does_not_hide_a_deadlock():
+    def take(first, second):
+        with first:
+            time.sleep(1)
+            second.acquire()
+
+    def main():
+        a, b = threading.Lock(), threading.Lock()
+        threading.Thread(target=take, args=(b, a)).start()
+        take(a, b)
+
+    world = World()
+    world.add_host("a").run_program(main)
+    world.run_for(5)
+    world.crash("a")
+
+    with pytest.raises(BackgroundError, match=r"wait for each other's locks.*\n.*second.acquire"):
+        world.close()
+
+
+@pytest.mark.parametrize("has_reader", [True, False])
+def test_a_lock_that_is_passed_on_is_in_a_deadlock_only_if_no_other_thread_runs(run, has_reader):
+    source = f"""
+        resource, turn = threading.Lock(), threading.Lock()
+        resource.acquire()
+        threading.Thread(target=resource.release).start()
+        resource.acquire()
+        threading.Thread(target=lambda: turn.acquire() and resource.acquire()).start()
+        if {has_reader}:
+            threading.Timer(100, resource.release).start()
+        time.sleep(1)
+        turn.acquire()
+    """
+    assert ("wait for each other's locks" in run(source)[1]) != has_reader
+
+
 def test_a_wait_with_a_timeout_is_no_deadlock(run):
     source = """
         a, b = threading.Lock(), threading.Lock()
@@ -146,7 +189,7 @@ def test_a_wait_with_a_timeout_is_no_deadlock(run):
     assert run(source) == ("", "")
 
 
-def test_a_task_that_is_collected_while_it_waits_gives_a_warning(run):
+def test_a_task_that_is_collected_while_it_waits_is_reported(run):
     source = """
         import asyncio, gc
         async def forgotten():

@@ -20,6 +20,7 @@ import pytest
 from kactors.errors import UntestedWarning
 from kactors.replication import ReplicaConfig, ReplicasDiffer
 from kactors.runtime import current_time
+from tests.programs.running import status_of
 from tests.replication.group import HOSTS, Group, Journal
 
 
@@ -504,5 +505,6 @@ def test_a_factory_that_makes_no_new_machine_is_reported() -> None:
     machine = Queue()
     with pytest.warns(
         UntestedWarning, match="its factory must make a new one at each call, so pass the class"
-    ):
+    ) as caught:
         exercise(lambda: machine, hosts=("a",))
+    assert status_of(caught) == 0

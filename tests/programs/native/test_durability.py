@@ -7,6 +7,7 @@ import pytest
 from kactors.actors import World
 from kactors.faults import UntestedWarning
 from kactors.programs.native import disk_of
+from tests.programs.running import status_of
 
 PAGE = 4096
 MAP = "map 4"
@@ -242,11 +243,13 @@ def test_map_sync_is_refused_as_on_a_disk_without_dax(start):
         ),
     ],
 )
-def test_a_fault_that_cannot_reach_the_program_is_a_warning(start, setting, value, steps, words):
-    with start(f"{MAP} sleep 2 {steps}") as (world, machine, _):
+def test_a_fault_that_cannot_reach_the_program_is_a_gap(start, setting, value, steps, words):
+    with (
+        pytest.warns(UntestedWarning, match=f"^The program pages .*{words}") as caught,
+        start(f"{MAP} sleep 2 {steps}") as (world, machine, _),
+    ):
         setattr(machine.disk.faults, setting, value)
         world.run_for(2.0)
 
-        (warning,) = machine.limits_met
-        assert warning.startswith("The program pages ")
-        assert words in warning
+    assert len(machine.limits_met) == 1
+    assert status_of(caught) == 3

@@ -11,6 +11,7 @@ from kactors.actors import Actor, Address, RequestError, World, serves
 from kactors.errors import UntestedWarning
 from kactors.testing.actors import WorldMachine
 from tests.actors.cast import Answer, Ask, Fail, Server, SlowAsk
+from tests.programs.running import status_of
 
 SEARCH = settings(
     max_examples=100,
@@ -131,12 +132,13 @@ def test_a_crash_of_an_actor_is_shown_among_the_steps() -> None:
     [("a/log", "a/log has no handler"), ("a/lag", "no actor is at"), ("b/log", "no host 'b'")],
 )
 @pytest.mark.reports("request-tests-nothing")
-def test_a_request_that_no_actor_serves_gives_a_warning(target: str, reason: str) -> None:
+def test_a_request_that_no_actor_serves_is_a_gap(target: str, reason: str) -> None:
     machine = Durable()
     machine.start(seed=1)
 
-    with machine.world, pytest.warns(UntestedWarning, match=f"tests nothing: .*{reason}"):
+    with machine.world, pytest.warns(UntestedWarning, match=f"tests nothing: .*{reason}") as caught:
         assert machine.request(target, SlowAsk(1, 0.0)) is None
+    assert status_of(caught) == 3
 
 
 def test_an_actor_that_a_crash_has_ended_gives_no_warning() -> None:

@@ -23,6 +23,7 @@ from kactors.search.runner import Runner
 from kactors.testing import simulate
 from kactors.testing.sweeps.caller import MissingEvidence
 from tests.guides.programs import GUIDES
+from tests.programs.running import status_of
 from tests.testing.sweeps.test_sweep import called_with, ids_in
 
 
@@ -182,6 +183,7 @@ async def skip_if_late(world):
 def test_seeds_that_skip_are_counted_and_hide_no_later_failure():
     with pytest.warns(UntestedWarning, match=r"skipped itself with \d+ of 50 seeds") as caught:
         simulate(seeds=50)(skip_if_late)()
+    assert status_of(caught) == 0
     late = int(str(caught[0].message).rpartition("seed ")[2].partition(".")[0])
 
     with called_with(seed=late):

@@ -32,6 +32,7 @@ from kactors.testing.maelstrom.process import why_no_tracer
 from kactors.testing.sweeps.caller import Caller
 from kactors.testing.sweeps.search import SweepResult
 from kactors.testing.sweeps.timeline import Timeline
+from tests.programs.running import status_of
 from tests.search.test_dask_workers import dask_cluster
 from tests.seeds import usually
 from tests.testing.sweeps import ledger
@@ -332,8 +333,9 @@ def test_a_sweep_warns_that_no_kill_comes_between_writes_through_mmap():
         with Path("/var/lib/map").open("r+b") as file, mmap.mmap(file.fileno(), 1) as memory:
             memory[:] = b"1"
 
-    with pytest.warns(UntestedWarning, match="between the writes of a to map"):
+    with pytest.warns(UntestedWarning, match="between the writes of a to map") as caught:
         sweep(lambda world: world.add_host("a").run_program(main), lambda: None, kinds=[Kill])
+    assert status_of(caught) == 3
 
 
 @slow
@@ -482,7 +484,7 @@ def test_a_service_that_cannot_start_again_fails_with_its_output():
 
 
 @slow
-@pytest.mark.reports("workload-gave-up", "check-made")
+@pytest.mark.reports("check-made")
 def test_a_workload_that_does_not_retry_is_no_failure_but_proves_nothing():
     def workload():
         return [number for number in "12" if ledger.ask_once(number)]
@@ -627,17 +629,7 @@ def test_work_that_goes_on_after_the_workload_gets_faults(seconds):
 
 
 @slow
-@pytest.mark.reports("late-work-untested")
-def test_late_work_gets_no_faults_if_the_check_cannot_be_put_off():
-    def check(world):
-        assert world.time < 30
-
-    with pytest.warns(UntestedWarning, match="more than 5 s after the workload got no faults"):
-        sweep_job(40, check)
-
-
-@slow
-def test_a_check_that_cannot_be_put_off_is_no_warning_without_late_work():
+def test_a_check_that_cannot_be_put_off_is_no_finding_without_late_work():
     def check(world):
         assert world.time < 30
 
@@ -669,7 +661,6 @@ def test_a_number_of_runs_takes_the_place_of_the_default_minute(monkeypatch):
 
 
 @slow
-@pytest.mark.reports("host-without-fault")
 def test_a_host_without_any_part_in_the_workload_is_reported():
     def setup(world):
         ledger.setup("", world)
@@ -701,7 +692,7 @@ def test_a_workload_without_points_is_reported():
 
 
 @slow
-@pytest.mark.reports("run-not-repeated", "real-file-changed", "fault-took-effect")
+@pytest.mark.reports("fault-took-effect")
 def test_a_run_that_does_not_repeat_is_reported(tmp_path):
     def workload():
         if len(runs := [*tmp_path.glob("run*")]) < 2:  # a folder that all runs share
@@ -749,8 +740,7 @@ def test_the_messages_of_actors_are_points():
 
 
 @slow
-@pytest.mark.reports("supervisor-gave-up")
-def test_a_host_whose_supervisor_gives_up_after_a_fault_is_reported():
+def test_a_host_whose_supervisor_gives_up_after_a_fault_fails_the_sweep():
     def setup(world):
         class Fragile(Counter):
             async def on_start(self):
@@ -763,7 +753,7 @@ def test_a_host_whose_supervisor_gives_up_after_a_fault_is_reported():
         with contextlib.suppress(KactorsError):
             await system.ref("server/counter").request(Add(), timeout=1)
 
-    with pytest.warns(UntestedWarning, match=r"server went down, .*\n.*KeyError: 'state'"):
+    with pytest.raises(AssertionError, match=r"server went down, .*\n.*KeyError: 'state'"):
         sweep(setup, workload, kinds=[Kill], settle=10, second_faults=False)
 
 

@@ -344,8 +344,7 @@ def test_a_workload_that_gets_only_errors_of_http_reaches_no_service(statuses, u
     assert Run(test, (), test.new_world()).outcome().unreached == unreached
 
 
-@pytest.mark.reports("workload-idle")
-def test_a_workload_that_tries_nothing_is_a_warning_unless_it_gets_the_world():
+def test_a_workload_that_tries_nothing_is_a_gap_unless_it_gets_the_world():
     def warnings_of(workload):
         test = SweptTest(partial(ledger.setup, ""), workload, None, 0, 5, 1, 60, 1)
         return [warning.id for warning in Run(test, (), test.new_world()).outcome().warnings]
