@@ -67,7 +67,7 @@ def finding_of(main, **options):
 
 def case_of(main):
     """Return the case of the only warning of a program."""
-    with pytest.warns(UntestedWarning) as caught:
+    with warnings.catch_warnings(record=True, action="always") as caught:
         in_world(main, as_program=True)
     ((warning,),) = (one.message.args for one in caught if one.category is UntestedWarning)
     return warning.case
@@ -522,10 +522,13 @@ def fail_wrapped(*_):
 
 
 async def thread_of_connection(error):
-    with socket.create_server(("", 7000)) as server, socket.create_connection(("a", 7000)):
-        with server.accept()[0] as connection:
-            threading.Thread(target=lambda _connection: fail(error), args=(connection,)).start()
-            await asyncio.sleep(1)
+    with (
+        socket.create_server(("", 7000)) as server,
+        socket.create_connection(("a", 7000)),
+        server.accept()[0] as connection,
+    ):
+        threading.Thread(target=lambda _connection: fail(error), args=(connection,)).start()
+        await asyncio.sleep(1)
 
 
 async def task_of_connection(error):

@@ -96,7 +96,7 @@ def test_a_later_failure_is_an_error_even_if_a_fault_may_explain_it() -> None:
     world = start(fail_later)
     world.crash(world.add_host("b").name)
     world.run_for(10)
-    with pytest.raises(ProgramError, match="out of luck\n +A fault may have caused this"):
+    with pytest.raises(ProgramError, match=r"out of luck\n +A fault may have caused this"):
         world.close()
 
 

@@ -244,7 +244,7 @@ def test_map_sync_is_refused_as_on_a_disk_without_dax(start):
     ],
 )
 def test_a_fault_that_cannot_reach_the_program_is_a_gap(start, setting, value, steps, words):
-    with (
+    with (  # noqa: PT031
         pytest.warns(UntestedWarning, match=f"^The program pages .*{words}") as caught,
         start(f"{MAP} sleep 2 {steps}") as (world, machine, _),
     ):
