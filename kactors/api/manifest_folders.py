@@ -70,7 +70,7 @@ class FolderContents:
 
     @property
     def ignored(self) -> tuple[Notice, ...]:
-        """A warning for each reason for which files are not read."""
+        """A notice for each reason for which files are not read."""
         warnings = []
         for kind, paths in (
             ("other", self.others),
@@ -83,9 +83,10 @@ class FolderContents:
                 names = " ".join(sorted(path.name for path in paths))
                 warnings.append(Notice("package-not-read", text, names=names))
             elif paths:
-                warnings.append(Notice("files-not-read", text, kind=kind))
+                case = "" if kind == "unreadable" else "unrelated"
+                warnings.append(Notice("files-not-read", text, case=case, kind=kind))
         hints = [
-            Notice("files-not-read", f"{file}: {advice}", kind="other-tool")
+            Notice("files-not-read", f"{file}: {advice}", case="unrelated", kind="other-tool")
             for file in self.others
             if (advice := other_tool_advice(file))
         ]

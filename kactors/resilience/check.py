@@ -12,8 +12,8 @@ A *release* is the set of objects that a chart, a kustomization or a folder of m
 4. It names the cause of each outage. One cause in one workload is a `Finding`.
 5. It proposes a patch for each finding, and verifies it with a further trial (`FixSearch`).
 
-A `Notice` is a finding or a warning with a stable id, which users can pass to ``--accept``. All
-results and errors pass through a `Redactor`, which masks the values of the release's Secrets.
+A `Notice` is a finding, a gap or a warning with a stable id, which users can pass to ``--accept``.
+All results and errors pass through a `Redactor`, which masks the values of the release's Secrets.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -35,6 +35,7 @@ from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.diagnosis.findings import Finding, findings_of
 from kactors.resilience.diagnosis.limits import Limits
 from kactors.resilience.diagnosis.regressions import is_known, worse_cells
+from kactors.resilience.diagnosis.remarks import beside_findings
 from kactors.resilience.diagnosis.untested import untested_parts
 from kactors.resilience.fixes.search import FixSearch
 from kactors.resilience.fixes.value_search import ValueSearch
@@ -65,7 +66,15 @@ _DEFAULT_NAME_NOTE: Final = "The release has the name `release`. To change that:
 
 
 class NoWorkloads(InvalidScenario):
-    """A release was read completely, and has no pods that keep running."""
+    """A release was read completely, and has no pods that keep running.
+
+    Attributes:
+        remarks: the notices about its input, which no result reports.
+    """
+
+    def __init__(self, text: str, remarks: Sequence[Notice] = ()) -> None:
+        super().__init__(text)
+        self.remarks = remarks
 
 
 @attrs.frozen(kw_only=True)
@@ -88,14 +97,14 @@ class Check:
             other images are simulated.
         assume: the values of ``--assume``, such as the time that a program needs to start.
         max_outage, max_lost: the tolerated seconds of outage and share of lost calls, as typed.
-        acceptance: the findings and warnings that the user has accepted.
+        acceptance: the notices that the user has accepted.
         fail_on: the lowest severity that fails the check, or ``mistake``.
         fixes: whether to search for fixes.
         strict: whether warnings make the result inconclusive.
         baseline: the result of an earlier check, with which this one is compared.
         seed: the seed of all random choices.
         processes: the number of events that run at the same time.
-        ignored: the warnings about input that was not read.
+        ignored: the notices from reading the input.
         origins, old_origins: the file of each object, and of each object of the old release.
         chart: finds the Helm values that have the effect of a patch; None if there is no chart.
         needs_workloads: whether a release without workloads is an error. Otherwise its objects
@@ -192,15 +201,7 @@ class Check:
         Events without these objects would only show the consequences of their absence.
         """
         refused = tuple(refusal.subject for refusal in problem.refusals)
-        warning = (
-            "the chart does not install, so no event was run, and nothing is accepted: correct "
-            f"the objects that the API server refuses. The first one: {problem}"
-        )
-        intake = Intake(
-            Release((), left_out=refused),
-            warnings=(Notice("chart-not-installed", warning),),
-            refusals=tuple(problem.refusals),
-        )
+        intake = Intake(Release((), left_out=refused), refusals=tuple(problem.refusals))
         # The options that may name workloads are dropped, because the empty release has none.
         check = attrs.evolve(
             self,
@@ -241,7 +242,8 @@ class Check:
             text += ": it is empty"
         for warning_text in dict.fromkeys(map(str, self.ignored)):
             text += f"; {warning_text}"
-        return NoWorkloads(text)
+        mask = self._redactor(intake.given).mask
+        return NoWorkloads(text, [one.masked(mask) for one in (*self.ignored, *intake.warnings)])
 
     def _take_in(self, objects: Iterable[Object]) -> Intake:
         """Validate objects with these settings, and return them as a release."""
@@ -360,6 +362,7 @@ class Check:
         if self.chart is not None and self.chart.options.release == "release":
             assumptions.append(_DEFAULT_NAME_NOTE)
         baseline = self.baseline
+        remarks = (*self.ignored, *intake.warnings, *untested_parts(trial, findings, self.events))
         return Result(
             name=self.name,
             seed=self.seed,
@@ -368,11 +371,8 @@ class Check:
             findings=_worst_first(findings),
             fix_search=fix_search,
             regressions=dict(worse_cells(trial, findings, baseline)) if baseline else None,
-            untested=(
-                *self.ignored,
-                *intake.warnings,
-                *untested_parts(trial, findings, self.events),
-            ),
+            untested=tuple(beside_findings(one, findings, intake, baseline) for one in remarks),
+            earlier=baseline.notices if baseline else (),
             acceptance=self.acceptance,
             assumptions=tuple(assumptions),
             origins=self.origins,

@@ -29,6 +29,7 @@ from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.baseline import Baseline
+from kactors.resilience.diagnosis.remarks import of_old_release
 from kactors.resilience.fixes.application_values import ApplicationValueSearch
 from kactors.resilience.fixes.value_search import ValueSearch
 from kactors.resilience.inputs.lifecycle import (
@@ -173,7 +174,7 @@ def check_of(path: Path, new: Reading, earlier: Earlier, options: Mapping[str, A
     }
     name = f"{path} --release {new.application}" if new.application else str(path)
     unread = [] if new.in_repository else unrendered(source.objects)
-    of_old = old.ignored if old else earlier.warnings
+    of_old = of_old_release(old.ignored, source.ignored) if old else earlier.warnings
     return Check(
         name="standard input" if path == STDIN else name,
         dump=dump_at(options["cluster"]),

@@ -1,12 +1,13 @@
 """The baseline: an earlier result of a check, with which the present one is compared."""
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from math import inf, sqrt
 from typing import Any, Final, NamedTuple
 
 import attrs
 
+from kactors.evidence.notice import Notice
 from kactors.resilience.diagnosis.limits import Scope
 from kactors.resilience.inputs.lifecycle import ROLLOUT, UPGRADE
 from kactors.resilience.inputs.release import Identity, Release, ServicePort, Workload, identity_of
@@ -14,6 +15,7 @@ from kactors.resilience.runs.events import CHANGES
 from kactors.resilience.runs.impact import Impact
 from kactors.resilience.terms import (
     DRAIN_ALL,
+    INSTALL,
     MISTAKE,
     Cause,
     Diagnosis,
@@ -70,6 +72,7 @@ class Baseline:
         mistakes: the events of the findings that were mistakes of the release itself.
         untested: the labels of the workloads that did not come up, or had no controller.
         replicas: the number of replicas of each workload, by its label.
+        notices: all that it has reported, of any kind.
     """
 
     findings: Mapping[tuple[str, str, str | None], tuple[Severity, float]]
@@ -78,6 +81,7 @@ class Baseline:
     mistakes: Mapping[tuple[str, str, str | None], frozenset[str]] = attrs.field(factory=dict)
     untested: frozenset[str] = frozenset()
     replicas: Mapping[str, int] = attrs.field(factory=dict)
+    notices: Sequence[Notice] = ()
 
     @classmethod
     def parse(cls, text: str | bytes, name: str) -> "Baseline":
@@ -114,12 +118,13 @@ class Baseline:
             }
             untested = frozenset(_untested_in(document))
             replicas = {w["name"]: int(w.get("replicas", 0)) for w in document["workloads"]}
+            notices = tuple(map(Notice.from_json, document.get("notices", ())))
         except ValueError, TypeError, KeyError, AttributeError, RecursionError:
             raise InvalidScenario(
                 f"{name} is not a result of `kactors run PATH --json FILE` for manifests: write "
                 "the baseline with that command"
             ) from None
-        return cls(findings, cells, services, mistakes, untested, replicas)
+        return cls(findings, cells, services, mistakes, untested, replicas, notices)
 
     def lost_services(self, release: Release) -> Iterator[Diagnosis]:
         """Yield the Services that were called, and that get no calls in a release."""
@@ -153,6 +158,14 @@ class Baseline:
         """
         events = self.mistakes.get(key, self.mistakes.get((*key[:2], None)))
         return events is not None and not (breaks_upgrade and events.isdisjoint((ROLLOUT, UPGRADE)))
+
+    def does_not_install(self, label: str = "") -> bool:
+        """Return whether a finding broke its installation, or that of one of its workloads."""
+        return any(
+            INSTALL in events and self.findings[key][0] is Severity.BROKEN
+            for key, events in self.mistakes.items()
+            if label in {"", key[0]}
+        )
 
     def label_of(self, release: Release, workload: Workload) -> str:
         """Return the label that a workload had.

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping
 from difflib import SequenceMatcher
+from typing import Final
 
 import attrs
 
@@ -18,6 +19,8 @@ from kactors.resilience.patches import patch_of
 from kactors.resilience.runs.real_programs import Program
 from kactors.resilience.terms import Cause, Diagnosis, Fix, Severity, as_field
 from kactors.scenario.script.hooks import phases_of
+
+_BLOCKED: Final = "no NetworkPolicy admits them"
 
 
 def broken_services(
@@ -49,7 +52,7 @@ def untested_services(release: Release) -> Iterator[Notice]:
     for port in release.all_ports:
         if port.is_for_monitoring or port.is_blocked:
             guess = "it serves metrics, to judge by its name, and nothing in the release calls it"
-            reason = "no NetworkPolicy admits them" if port.is_blocked else guess
+            reason = _BLOCKED if port.is_blocked else guess
             by_reason.setdefault(reason, []).append(f"{name_of(port.service)}:{port.port['port']}")
     if names := [f"Ingress {name_of(obj)}" for obj in release.of_kind("Ingress")]:
         text = (
@@ -57,14 +60,14 @@ def untested_services(release: Release) -> Iterator[Notice]:
             "routes in a real cluster"
         )
         yield Notice("ingress-not-called", text)
+    blocked = [workload for port in release.ports if port.is_blocked for workload in port.workloads]
     for reason, names in by_reason.items():
-        text = (
-            f"no calls were made to Service {listed(names)}: {reason}; if clients depend on it, "
-            "test those calls in a real cluster"
-        )
-        yield Notice(
-            "service-not-called", text, names=as_field(name.replace(":", "/") for name in names)
-        )
+        case, advice = "auxiliary", "if clients depend on it, test those calls in a real cluster"
+        if reason == _BLOCKED and not all(map(release.ports_of, blocked)):
+            case, advice = "", "add the NetworkPolicy that admits its clients to the release"
+        text = f"no calls were made to Service {listed(names)}: {reason}; {advice}"
+        ports = as_field(name.replace(":", "/") for name in names)
+        yield Notice("service-not-called", text, case=case, names=ports)
 
 
 def _of_port(release: Release, port: ServicePort) -> Iterator[Diagnosis]:

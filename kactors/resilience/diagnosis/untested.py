@@ -1,4 +1,4 @@
-"""The warnings about the parts of a release that the events of a check did not test."""
+"""The notices about the parts of a release that the events of a check did not test."""
 
 from collections.abc import Collection, Iterator, Sequence
 
@@ -17,7 +17,7 @@ from kactors.scenario.script.helm import HelmFailed
 def untested_parts(
     trial: Trial, findings: Sequence[Finding], events: Collection[str]
 ) -> Iterator[Notice]:
-    """Yield a warning for each part of the release that the events did not test."""
+    """Yield a notice for each part of the release that the events did not test."""
     installation = trial.installation
     release = installation.release
     yield from trial.warnings
@@ -26,15 +26,12 @@ def untested_parts(
         if (failure.reason, failure.obj["kind"]) == ("not-ready", "Job"):
             text = (
                 f"the check went on although a Job did not succeed: {HelmFailed([failure])}; "
-                "check that the Job can finish in your cluster"
+                "correct the Job, or supply what it waits for"
             )
             yield Notice("job-not-finished", text, name=name_of(failure.obj))
     yield from untested_services(release)
     yield from installation.warnings()
     yield from _untested_workloads(trial, findings, events)
-    if left_out := [event for event in trial.columns if event not in events]:
-        text = f"these events were not selected: {', '.join(left_out)}; add them with --event"
-        yield Notice("events-not-selected", text)
     zones = {node.zone for node in installation.cluster.nodes}
     if "zone-loss" in events and len(zones) == 1:
         text = (
@@ -49,7 +46,7 @@ def untested_parts(
 def _untested_workloads(
     trial: Trial, findings: Sequence[Finding], events: Collection[str]
 ) -> Iterator[Notice]:
-    """Yield a warning for each workload to which some or all events could not be applied."""
+    """Yield a notice for each workload to which some or all events could not be applied."""
     broken = {finding.workload for finding in findings if finding.severity == Severity.BROKEN}
     for workload in trial.installation.release.workloads:
         label = workload.label  # its name in the table
@@ -73,7 +70,9 @@ def _untested_workloads(
                 f"{label} had no rollout, because a change does not replace all its pods: "
                 f"{workload.rollout_obstacle}; change that to have its rollout tested"
             )
-            yield Notice("workload-not-tested", text, workload=label, reason="rollout")
+            yield Notice(
+                "workload-not-tested", text, case="no-rollout", workload=label, reason="rollout"
+            )
         elif (
             workload.rolls_out and "bad-rollout" in events and "bad-rollout" not in trial.row(label)
         ):
@@ -81,7 +80,9 @@ def _untested_workloads(
                 f"{label} had no bad rollout: without a probe or a Service, nothing notices one; "
                 "add a readiness probe"
             )
-            yield Notice("workload-not-tested", text, workload=label, reason="bad-rollout")
+            yield Notice(
+                "workload-not-tested", text, case="no-rollout", workload=label, reason="bad-rollout"
+            )
 
 
 def _missing_images(installation: Installation) -> Iterator[Notice]:

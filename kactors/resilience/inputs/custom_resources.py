@@ -231,7 +231,8 @@ class CustomResources:
         if objects:
             # A further resource of a known kind is a new cause only if it has a pod template.
             names = as_field(title_of(o) if _has_template(o) else o["kind"] for o in objects)
-            yield Notice("operator-not-run", "; ".join(parts), names=names)
+            case = "" if self.workloads else "auxiliary"
+            yield Notice("operator-not-run", "; ".join(parts), case=case, names=names)
 
 
 def _key_of(obj: Object) -> tuple[str, str]:

@@ -181,6 +181,7 @@ def take_in(
         Notice(
             note.code,
             note.replace("{names}", listed(names.values())),
+            case="" if note in reader.strict else note.case,
             **note.fields,
             names=as_field(names),
         )
@@ -205,6 +206,7 @@ class _Reader:
     Attributes:
         kept: those that are installed, with their defaults.
         notes: the names to which each warning applies, each with the text that stands for it.
+        strict: the notes that apply to some name without a case.
         groups: the API groups of the installed CRDs.
     """
 
@@ -218,6 +220,7 @@ class _Reader:
     kept: dict[Identity, Object] = attrs.field(factory=dict)
     workloads: set[Identity] = attrs.field(factory=set)
     notes: dict[Notice, dict[str, str]] = attrs.field(factory=dict)
+    strict: set[Notice] = attrs.field(factory=set)
     refusals: list[Refusal] = attrs.field(factory=list)
     unknown_fields: list[tuple[Object, str]] = attrs.field(factory=list)
     groups: set[str] = attrs.field(factory=set)
@@ -246,7 +249,8 @@ class _Reader:
                 "of several objects with the same name, the last one was used: {names}; remove "
                 "or rename the others"
             )
-            self.note(Notice("objects-left-out", text, reason="duplicate"), name)
+            case = "auxiliary" if obj == self.given[identity] else ""
+            self.note(Notice("objects-left-out", text, case=case, reason="duplicate"), name)
             if obj["kind"] != "CustomResourceDefinition":
                 self._refuse(obj, "is in the chart more than once", helm=3, detail="duplicate")
         given = obj
@@ -266,7 +270,8 @@ class _Reader:
             if resource is not None and keeps_running(obj):
                 self.workloads.add(identity)
         elif resource is not None and obj["kind"] in _LEFT_OUT and not _is_never_run(obj):
-            self.note(Notice("objects-left-out", _LEFT_OUT[obj["kind"]], reason="kind"), name)
+            text = _LEFT_OUT[obj["kind"]]
+            self.note(Notice("objects-left-out", text, case="auxiliary", reason="kind"), name)
 
     def _add_deployment_for(self, rollout: Object) -> None:
         """Add a Deployment for a Rollout, unless its template is missing or its name is taken."""
@@ -288,6 +293,8 @@ class _Reader:
     def note(self, warning: Notice, name: str, text: str = "") -> None:
         """Add a name to a warning, whose text has ``{names}`` in the place of their list."""
         self.notes.setdefault(warning, {})[name] = text or name
+        if not warning.case:
+            self.strict.add(warning)
 
     def _refuse(self, obj: Object, text: str, *, helm: int, detail: str) -> None:
         if self.is_chart and not is_synced(obj) and not _is_never_run(obj):
@@ -295,8 +302,10 @@ class _Reader:
             self.refusals.append(Refusal(INSTALL, obj, title, helm=helm, detail=detail))
 
     def _note_dropped(self, obj: Object, paths: Sequence[str]) -> None:
+        # Most of a CRD is a schema, whose unknown keywords say nothing about the workloads.
+        case = "schema" if obj["kind"] == "CustomResourceDefinition" else ""
         for path in paths:
-            self.note(Notice("fields-dropped", _DROPPED), f"{path} of {title_of(obj)}")
+            self.note(Notice("fields-dropped", _DROPPED, case=case), f"{path} of {title_of(obj)}")
             if not _is_never_run(obj):
                 self.unknown_fields.append((obj, path))
 

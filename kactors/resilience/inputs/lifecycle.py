@@ -220,8 +220,8 @@ def read_lifecycle(
             text = f"the chart does not render for an upgrade: {reason_of(problem)}"
             if excuse := excuse_for(problem, source, upgrade):
                 message = (
-                    f"upgrades use the objects of the installation: {excuse}, and {text}; test "
-                    "the upgrade in a real cluster"
+                    f"upgrades use the objects of the installation: {excuse}, and {text}; give "
+                    "the value that it looks up with --set, or test the upgrade in a real cluster"
                 )
                 warnings.append(Notice("upgrade-not-rendered", message, reason="lookup"))
             else:

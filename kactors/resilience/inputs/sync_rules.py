@@ -77,7 +77,7 @@ def sync_warnings(obj: Object, deployer: Deployer) -> Iterator[Notice]:
                 "these objects were left out, as a successful sync does not apply them: {names}; "
                 "test them in a real cluster"
             )
-            yield Notice("objects-left-out", text, reason="not-synced")
+            yield Notice("objects-left-out", text, case="auxiliary", reason="not-synced")
         return
     if phases_of(obj) == ["never"]:
         text = (
@@ -90,7 +90,7 @@ def sync_warnings(obj: Object, deployer: Deployer) -> Iterator[Notice]:
             "Flux applies these hooks of Helm as ordinary objects, since they are in no chart: "
             "{names}; move them into a chart if they must run as hooks"
         )
-        yield Notice("ignored-input", text, input="helm-hooks")
+        yield Notice("ignored-input", text, case="tuning", input="helm-hooks")
     # Many charts annotate their hooks for both tools, and their CRDs for server-side apply.
     options = str(annotations.get(SYNC_OPTIONS))
     has_effect = "Force=true" in options or "Prune=false" in options
@@ -99,7 +99,7 @@ def sync_warnings(obj: Object, deployer: Deployer) -> Iterator[Notice]:
             f"{deployer} ignores Argo CD's annotations on these objects (if Argo CD deploys them, "
             "check their Application): {names}"
         )
-        yield Notice("ignored-input", text, input="argo-cd-annotations")
+        yield Notice("ignored-input", text, case="tuning", input="argo-cd-annotations")
 
 
 def _annotations(obj: Object) -> Object:

@@ -222,10 +222,13 @@ def _lost_calls(seconds: Sequence[Second], scale: float) -> Iterator[str]:
 
 
 def _findings(result: Result) -> Iterator[str]:
-    if result.findings or result.regressions:
+    if result.findings or result.regressions or result.remarked_findings:
         yield heading("Findings, worst first")
         yield from (tag("p", escape(sentence)) for sentence in wording.regressions(result))
         yield from (_card(result, number, group) for number, group in enumerate(result.groups, 1))
+        for label, text in wording.remarked_findings(result):
+            sentence = f"{tag('b', f'{label.capitalize()}:')} {escape(text)}"
+            yield tag("section", tag("p", sentence), class_="card")
         yield tag("p", escape(wording.outlook(result)))
     if values := wording.values_file(result):
         yield heading("The values of all fixes") + tag("pre", escape(values))
@@ -251,10 +254,10 @@ def _card(result: Result, number: int, group: Sequence[Finding]) -> str:
 
 def _notes(result: Result) -> Iterator[str]:
     yield heading("Assumptions") + _list(result.assumptions)
-    if warnings := [warning.with_id for warning in result.warnings]:
+    if warnings := [warning.with_kind for warning in result.warnings]:
         yield tag("section", heading("Not tested") + _list(warnings), id="untested")
     if accepted := [warning.with_id for warning in result.judgement.accepted_warnings]:
-        yield heading("Accepted warnings") + _list(accepted)
+        yield heading("Accepted gaps and warnings") + _list(accepted)
 
 
 def _list(sentences: Iterable[str]) -> str:

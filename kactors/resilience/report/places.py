@@ -8,6 +8,7 @@ from typing import Final
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
+from kactors.evidence.notice import Notice
 from kactors.resilience.report.result import Result
 from kactors.scenario.manifest_files import Origin
 from kactors.system.decoding import decode_text
@@ -41,6 +42,14 @@ def place_of(result: Result, obj: Object, application: Origin | None) -> Origin:
     if "templates" in file.parts and line == 1:
         line = _line_in_template(obj, text_of(file))
     return Origin(file, line)
+
+
+def subject_of(result: Result, remark: Notice) -> Object:
+    """Return the first object that the id of a remark names; one without a kind if none."""
+    words = f" {' '.join(remark.fields.values())} "
+    named = ((kind, name) for kind, _, name in result.origins if f" {kind} {name} " in words)
+    kind, name = next(named, ("", ""))
+    return {"kind": kind, "metadata": {"name": name}}
 
 
 def template_in(error: str) -> Origin | None:

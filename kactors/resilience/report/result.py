@@ -1,10 +1,10 @@
 """The result of a check: its verdict, its table, its findings, and its JSON object."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from itertools import product
 from operator import eq
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 import attrs
 
@@ -18,6 +18,7 @@ from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
 from kactors.resilience.diagnosis.changes.change import NewAssumption
 from kactors.resilience.diagnosis.changes.comparison import new_assumptions
 from kactors.resilience.diagnosis.findings import Finding
+from kactors.resilience.diagnosis.remarks import is_among
 from kactors.resilience.fixes.proposals import why_standalone
 from kactors.resilience.fixes.remedies import remedy_for
 from kactors.resilience.fixes.search import FixSearch
@@ -37,14 +38,21 @@ PLACEHOLDERS: Final = (
 _NOT_ALL_EVENTS: Final = (
     "not all events were run: run the check again, without Ctrl-C and with a larger --max-time"
 )
-#: The codes of the warnings that say why events could not be run.
-_OBSTACLES: Final = ("cluster-not-up", "chart-not-installed", "runs-lost")
-#: The codes of the warnings that say why evidence is missing.
+_NOT_INSTALLED: Final = (
+    "the chart does not install, so no event was run: correct the objects "
+    "that the API server refuses"
+)
+#: The codes of the gaps that say why events could not be run.
+_OBSTACLES: Final = ("cluster-not-up", "runs-lost")
+#: The codes of the gaps that say why evidence is missing.
 _REASONS: Final = {
     "applications-read": UNREAD,
     "pod-templates-ran": ("operator-not-run",),
     "deployer-succeeded": ("deployer-failed",),
 }
+
+#: Whether a finding fails the check, passes by ``--baseline`` or ``--fail-on``, or is accepted.
+Standing = Literal["finding", "tolerated", "accepted"]
 
 
 @attrs.frozen(kw_only=True, eq=False, slots=False)
@@ -57,7 +65,9 @@ class Result:
         findings: the worst first.
         regressions: how a cell is worse than in the baseline, by workload and event; None without
             a baseline.
-        untested: a warning for each part that was not tested, which is not masked yet.
+        untested: the remarks, which are not masked yet: a notice for each part that was not
+            tested, and for each finding in the input that has no place in the table.
+        earlier: the notices of the baseline.
         assumptions: a sentence for each property of the application that was assumed.
         origins, old_origins: the file of each object, and of each one of the old release.
         redactor: knows the values that no report may show.
@@ -74,6 +84,7 @@ class Result:
     fix_search: FixSearch = attrs.field(repr=False)
     regressions: Mapping[tuple[str, str], str] | None
     untested: tuple[Notice, ...] = attrs.field(repr=False)
+    earlier: Sequence[Notice] = attrs.field(default=(), repr=False)
     acceptance: Acceptance = attrs.field(repr=False)
     assumptions: tuple[str, ...]
     origins: Origins = attrs.field(repr=False)
@@ -105,14 +116,18 @@ class Result:
         failing |= {self.regression(*cell).id for cell in self.failing_cells}
         # --baseline and --fail-on accept the other findings.
         implied = [Rule(finding.id) for finding in findings if finding.id not in failing]
+        remarks = list(map(self._as_named, self.untested))
+        implied += [Rule(one.id) for one in remarks if self._is_tolerated(one)]
         evidence = self._evidence()
-        implied += [Rule(one.warning.id) for one in evidence if self._is_waived(one)]
+        for waived in filter(self._is_waived, evidence):  # which accepts its reasons, too
+            reasons = (one for one in remarks if one.code in _REASONS[waived.code])
+            implied += [Rule(one.id) for one in (waived.warning, *reasons)]
         of_fixes = (one.reworded(f"verifying fixes: {one}") for one in self.fix_search.lost)
         lost = [*self.trial.lost, *of_fixes]
         judgement = judge(
             Coverage(runs=len(self.trial.runs), evidence=evidence),
             findings=findings,
-            warnings=map(self._as_named, (*self.untested, *lost)),
+            warnings=(*remarks, *map(self._as_named, lost)),
             acceptance=self.acceptance.plus(implied),
             interrupted=self.interrupted,
             out_of_time=self.out_of_time,
@@ -122,11 +137,35 @@ class Result:
         # A failing finding may merely mask an accepted one, whose id is then still needed.
         warnings = [one for one in judgement.warnings if not (failing and _is_unused_id(one))]
         mask = self.redactor.mask
+        accepted = (
+            one.masked(mask) if one in remarks else one for one in judgement.accepted_findings
+        )
         return attrs.evolve(
             judgement,
+            accepted_findings=tuple(accepted),
             warnings=tuple(warning.masked(mask) for warning in warnings),
             accepted_warnings=tuple(one.masked(mask) for one in judgement.accepted_warnings),
         )
+
+    @cached_property
+    def remarked_findings(self) -> dict[Notice, Standing]:
+        """The findings that have no place in the table, as a report may show them."""
+        standings: dict[Notice, Standing] = {}
+        for remark in map(self._as_named, self.untested):
+            if remark.kind == "finding":
+                standing: Standing = "tolerated" if self._is_tolerated(remark) else "finding"
+                if self.acceptance.accepts(remark):
+                    standing = "accepted"
+                standings[remark.masked(self.redactor.mask)] = standing
+        return standings
+
+    def _is_tolerated(self, remark: Notice) -> bool:
+        """Return whether ``--baseline`` or ``--fail-on`` lets a finding among the remarks pass."""
+        if remark.kind != "finding":
+            return False
+        # A port that is gone is an outage; with the others, a deployer fails or drops something.
+        is_mild = remark.code == "removed-by-upgrade" and self.fail_on == Severity.BROKEN
+        return is_mild or is_among(remark.masked(self.redactor.mask), self.earlier)
 
     def _evidence(self) -> tuple[Evidence, ...]:
         """Return what a pass needs."""
@@ -141,7 +180,7 @@ class Result:
         unread_codes = [code for code in UNREAD if code in codes]
         unread = (
             "a part of the application was left out: check that part separately, and then give "
-            f"--accept the id of each warning {listed(unread_codes)}"
+            f"--accept the id of each gap {listed(unread_codes)}"
         )
         without_operator = (
             f"the pods of {listed(custom)} were not tested, because an operator creates them: "
@@ -150,7 +189,7 @@ class Result:
         doubt = (
             f"{trial.installation.lifecycle.deployer} has failed, perhaps only in the simulation: "
             "deploy the release to a real test cluster, and if that works, give --accept "
-            "deployer-failed. The warning with that code has the error"
+            "deployer-failed. The gap with that code has the error"
         )
         # A run whose process has died counts as a missing one.
         has_ended = trial.is_complete or bool(trial.lost)
@@ -165,6 +204,8 @@ class Result:
 
     def _why_events_are_missing(self) -> str:
         """Return the text for the case that not all events were run, with its cause."""
+        if not self.trial.kinds:
+            return _NOT_INSTALLED
         for warning in (*self.untested, *self.trial.lost):
             if warning.code in _OBSTACLES:
                 return f"not all events were run: {self.redactor.mask(warning)}"
@@ -211,7 +252,7 @@ class Result:
 
     @property
     def warnings(self) -> tuple[Notice, ...]:
-        """The warnings that are not accepted, as a report may show them."""
+        """The gaps and the warnings that are not accepted, as a report may show them."""
         return self.judgement.warnings
 
     def regression(self, label: str, event: str) -> Notice:

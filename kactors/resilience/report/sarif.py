@@ -16,22 +16,33 @@ from urllib.parse import quote
 from kactors import __version__
 from kactors.api.meta import name_of
 from kactors.api.objects import Object
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
 from kactors.resilience.diagnosis.findings import Finding
+from kactors.resilience.diagnosis.remarks import is_among
 from kactors.resilience.inputs.release import Workload
 from kactors.resilience.report import wording
-from kactors.resilience.report.places import from_top, place_of, text_of
+from kactors.resilience.report.places import from_top, place_of, subject_of, text_of
 from kactors.resilience.report.result import Result
 from kactors.resilience.runs.events import ALL_EVENTS
 from kactors.resilience.terms import Cause
 from kactors.scenario.manifest_files import Origin
 
-#: The rules for errors that are no findings of the release itself.
+#: The rules for the results that have no cause of the table.
 _OTHER_RULES: Final = {
     "worse-than-baseline": "An event harms a workload more than in the baseline.",
     "workloads-gone": "An application has lost all its workloads.",
+    "application-removed": "An application is removed or renamed, and its data may be pruned.",
+    "crd-not-satisfied": "An object of Flux or Argo CD lacks required fields.",
+    "dependency-cycle": "An object of Flux depends on itself.",
+    "fields-dropped": "An object has fields that its schema lacks.",
+    "invalid-hook": "A hook of a rollback or a deletion is invalid.",
+    "removed-by-upgrade": "The new release lacks a port of the old one.",
+    "source-not-found": "The cluster lacks a source or a dependency that Flux refers to.",
+    "variable-not-resolved": "A variable of Flux or Argo CD is unset or malformed.",
     "not-checked": "An application could not be checked, so the change does not pass.",
 }
+_SUPPRESSION: Final = {"kind": "external", "justification": "--accept"}
 
 
 def sarif(result: Result) -> str:
@@ -49,19 +60,20 @@ def results_of(result: Result, application: Origin | None = None) -> list[Object
     return [
         *(dict(_fields(result, finding, application)) for finding in findings),
         *(_regression(result, workload, application) for workload in result.worse_workloads),
+        *(_remarked(result, finding, application) for finding in result.remarked_findings),
     ]
 
 
 def log_of(judgement: Judgement, results: list[Object], notes: Iterable[str] = ()) -> str:
     """Return the file for some results."""
     rules = [*map(_rule, Cause), *starmap(_other_rule, _OTHER_RULES.items())]
-    warnings = [warning.with_id for warning in judgement.warnings]
+    notifications = [("warning", text) for text in (judgement.reason, *notes) if text]
+    levels = {"gap": "error", "warning": "warning"}
+    notifications += ((levels[remark.kind], remark.with_kind) for remark in judgement.warnings)
     invocation = {
         "executionSuccessful": judgement.verdict != "inconclusive",
         "toolExecutionNotifications": [
-            {"level": "warning", "message": {"text": _escaped(text)}}
-            for text in (judgement.reason, *notes, *warnings)
-            if text
+            {"level": level, "message": {"text": _escaped(text)}} for level, text in notifications
         ],
     }
     # SARIF wants these on all results or on none.
@@ -78,7 +90,7 @@ def log_of(judgement: Judgement, results: list[Object], notes: Iterable[str] = (
 
 
 def error_at(origin: Origin, rule: str, subject: str, text: str) -> Object:
-    """Return an entry about an application as a whole."""
+    """Return an entry with the level ``error`` at a line of a file."""
     return _error(rule, subject, text, {"physicalLocation": _physical_location(origin)})
 
 
@@ -105,6 +117,20 @@ def _regression(result: Result, workload: Workload, application: Origin | None) 
     )
     location = _location(result, workload.manifest, application)
     return _error("worse-than-baseline", prefix + label, " ".join(sentences), location)
+
+
+def _remarked(result: Result, finding: Notice, application: Origin | None) -> Object:
+    """Return the entry for a finding that has no place in the table."""
+    prefix, standing = f"{result.name}: " if application else "", result.remarked_findings[finding]
+    place = place_of(result, subject_of(result, finding), application)
+    text = f"{prefix}{finding}. For --accept: {finding.id}"
+    entry = error_at(place, finding.code, prefix + finding.id, text)
+    entry["level"] = {"finding": "error", "tolerated": "warning", "accepted": "note"}[standing]
+    if result.regressions is not None:
+        entry["baselineState"] = "unchanged" if is_among(finding, result.earlier) else "new"
+    if standing == "accepted":
+        entry["suppressions"] = [_SUPPRESSION]
+    return entry
 
 
 def _other_rule(name: str, text: str) -> Object:
@@ -153,7 +179,7 @@ def _fields(
     if result.regressions is not None:
         yield "baselineState", "unchanged" if finding.is_known else "new"
     if finding.is_accepted:
-        yield "suppressions", [{"kind": "external", "justification": "--accept"}]
+        yield "suppressions", [_SUPPRESSION]
 
 
 def _fingerprints(key: str) -> Object:

@@ -58,6 +58,9 @@ def finding_lines(result: Result, *, suggests_patches: bool = True) -> Iterator[
             yield from (f"   {line}" for line in _details(result, group))
         for line in wording.id_lines(group):
             yield from _wrapped(line, "   ")
+    for label, text in wording.remarked_findings(result):
+        yield ""
+        yield from _wrapped(text, f"{label}: ")
     yield ""
     if values := wording.values_file(result):
         yield from ("The values of all fixes:", *indent(values, "    ").splitlines(), "")
@@ -65,12 +68,17 @@ def finding_lines(result: Result, *, suggests_patches: bool = True) -> Iterator[
         if suggests_patches:
             outlook += " --patches DIR writes the fixes."
         yield from _wrapped(outlook)
+    yield from _note_lines(result)
+
+
+def _note_lines(result: Result) -> Iterator[str]:
+    """Yield what the verdict rests on: the assumptions, the gaps, the warnings and the cluster."""
     if result.assumptions:
         yield "Assumptions:"
     for sentence in result.assumptions:
         yield from _wrapped(sentence, "- ")
     for warning in result.judgement.warnings:
-        yield from _wrapped(warning.with_id, "warning: ")
+        yield from _wrapped(warning.with_id, f"{warning.kind}: ")
     for warning in result.judgement.accepted_warnings:
         yield from _wrapped(warning.with_id, "accepted: ")
     yield wording.conditions(result)
@@ -157,12 +165,17 @@ def markdown(result: Result, application: Origin | None = None) -> str:
     for number, group in enumerate(result.groups, 1):
         places = _places(result, [finding.subject for finding in group], application)
         lines += _markdown_finding(result, number, group, places)
-    notes = [*result.assumptions, *(f"Warning: {one.with_id}" for one in result.judgement.warnings)]
+    # What decides the verdict is not folded.
+    gaps = [("gap", gap.with_id) for gap in result.judgement.gaps]
+    for label, text in (*wording.remarked_findings(result), *gaps):
+        lines += [f"**{label.capitalize()}:** {escaped(text)}", ""]
+    warnings = [one for one in result.judgement.warnings if one.kind == "warning"]
+    notes = [*result.assumptions, *(f"Warning: {one.with_id}" for one in warnings)]
     notes += [f"Accepted: {one.with_id}" for one in result.judgement.accepted_warnings]
     if values := wording.values_file(result):
         lines += ["The values of all fixes:", "", *_fenced(values), ""]
     lines += [escaped(wording.outlook(result)), ""]
-    summary = f"Assumptions and warnings ({len(result.judgement.warnings)})"
+    summary = f"Assumptions and warnings ({len(warnings)})"
     lines += folded(
         summary, [f"- {escaped(text)}" for text in (*notes, wording.conditions(result))]
     )

@@ -31,6 +31,7 @@ _NO_SMALL_FIX: Final = (
     "No small change removes this. Keep the data outside of the pod and run more replicas, or "
     "accept it with --accept."
 )
+_NOTHING_ACCEPTED: Final = "No event can be run, and nothing is accepted, until it does."
 _LOSES_CALLS: Final = (Cause.STOPS_TOO_EARLY, Cause.LOST_NODE_CALLED)
 
 
@@ -42,19 +43,22 @@ def answer(result: Result) -> str:
         "accepted" if f.is_accepted else f.category if is_gate else f.severity.value
         for f in entries
     )
+    for standing in result.remarked_findings.values():
+        kinds[MISTAKE if standing == "finding" else standing] += 1
     parts = (counted(n, k) if k in {MISTAKE, "choice"} else f"{n} {k}" for k, n in kinds.items())
-    counts = counted(len(entries), "finding")
-    if entries:
+    counts = counted(kinds.total(), "finding")
+    if kinds:
         counts += f" ({', '.join(parts)})"
     if verdict == "inconclusive":
         return f"Not enough was tested for a verdict: {counts} so far."
     if verdict == "violated" and result.regressions is not None:
         worse = counted(len(result.failing_cells), "worse cell")
-        new = counted(sum(map(result.fails, entries)), "new finding")
+        failing = [*filter(result.fails, entries), *result.judgement.remarked_findings]
+        new = counted(len(failing), "new finding")
         return f"It is worse than the baseline: {worse}, and {new}."
     if verdict == "violated":
         return _failure(result, counts)
-    if not entries:
+    if not kinds:
         return _survival(result)
     scope = "" if _has_all_events(result.trial) else " in the events that were run"
     if result.regressions is not None:
@@ -68,10 +72,14 @@ def answer(result: Result) -> str:
 def _failure(result: Result, counts: str) -> str:
     serious = [f for f in result.findings if result.fails(f) and not f.is_brief]
     troubled = list(dict.fromkeys(label for f in serious for label in (f.workload, *f.dependents)))
+    if not troubled and (remarked := result.judgement.remarked_findings):
+        return f"The check fails for {listed(finding.code for finding in remarked)}: {counts}."
     if not troubled:
         return f"The check fails only for advice, which --fail-on mistake lets pass: {counts}."
     if result.fail_on == MISTAKE and result.workloads:
         return f"The check fails for {listed(troubled)}: {counts}."
+    if not result.trial.kinds:
+        return f"The release does not install: {counts}. {_NOTHING_ACCEPTED}"
     if not result.workloads:
         return f"The release does not install: {counts}."
     labels = {workload.label for workload in result.workloads}
@@ -292,6 +300,12 @@ def regressions(result: Result) -> Iterator[str]:
         excuse = "" if (label, event) in result.failing_cells else ", but tolerated"
         sentence = f"Worse than the baseline{excuse}: {label} in {ALL_EVENTS[event]}: {text}."
         yield result.regression(label, event).reworded(sentence).with_id
+
+
+def remarked_findings(result: Result) -> Iterator[tuple[str, str]]:
+    """Yield the label and the text of each finding that has no place in the table."""
+    for finding, standing in result.remarked_findings.items():
+        yield "finding, but tolerated" if standing == "tolerated" else standing, finding.with_id
 
 
 def id_lines(group: Sequence[Finding]) -> Iterator[str]:

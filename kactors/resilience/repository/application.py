@@ -7,7 +7,6 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.objects import field
-from kactors.evidence.notice import Notice
 from kactors.resilience.command import chart_options_of
 from kactors.resilience.inputs.gitops import argo_cd, kustomize
 from kactors.resilience.inputs.gitops.chart_sources import prepared
@@ -75,20 +74,8 @@ class Deployed:
             admitted(flux.space, self.manifest)
             return Rendering([*argo_cd.generated_applications(flux.space, self.manifest)])
         if kind == "Application":
-            flux.space.warnings += self._plugins()
             return argo_cd.render_application(flux.space, self.manifest)
         return Rendering(flux.build(self.manifest))
-
-    def _plugins(self) -> list[Notice]:
-        """Return a warning for a plugin, without which it may seem unchanged or empty."""
-        spec = self.manifest.fields()
-        if not any("plugin" in one.data for one in spec.maps("sources") or [spec.map("source")]):
-            return []
-        text = (
-            f"the plugin of {self.manifest} was not run: render the application yourself, and "
-            "check its output with `kactors run`"
-        )
-        return [Notice("part-not-built", text, kind="plugin", name=self.manifest.name)]
 
 
 @attrs.frozen(kw_only=True, eq=False)

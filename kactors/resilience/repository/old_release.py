@@ -21,8 +21,12 @@ from kactors.scenario.manifest_rendering import RenderingLost
 from kactors.scenario.path_kinds import STDIN
 
 
+class _NotYetThere(InvalidScenario):
+    """The old version lacks a release, so there is no upgrade that could be tested."""
+
+
 def _without_old_release(tree: Tree, reason: object, baseline: Baseline | None) -> Earlier:
-    """Return the warning that a release is checked like a new one."""
+    """Return the notice that a release is checked like a new one."""
     text = f"the version of {tree.title} cannot be checked, so there was no upgrade from it"
     if baseline is None:
         text += ", and no finding counts as known"
@@ -30,7 +34,8 @@ def _without_old_release(tree: Tree, reason: object, baseline: Baseline | None) 
         f": {' '.join(str(reason).split())}; to test the upgrade, give --from a version without "
         "this problem"
     )
-    return Earlier(None, baseline, (Notice("old-release-not-read", text),))
+    case = "new" if isinstance(reason, _NotYetThere) else ""
+    return Earlier(None, baseline, (Notice("old-release-not-read", text, case=case),))
 
 
 def earlier_of(
@@ -105,7 +110,7 @@ def at_revision(path: Path, options: Mapping[str, Any], look: Progress, new: Rea
         tree, top = export(path, options["previous"], scratch()), Repository(path).root
         inner = path.resolve().relative_to(top)
         if not (tree.top / inner).exists():
-            return _without_old_release(tree, f"it has no {inner}", baseline)
+            return _without_old_release(tree, _NotYetThere(f"it has no {inner}"), baseline)
         prefix = "previous_" if has_own_values else ""
         files = options[f"{prefix}values"]
         old_options = with_absolute_paths(options) | {
@@ -117,7 +122,7 @@ def at_revision(path: Path, options: Mapping[str, Any], look: Progress, new: Rea
         def read() -> Reading:
             old = read_path(inner, old_options, scratch)
             if new.application and not old.has_used_name:
-                raise InvalidScenario(f"{inner} has no application {new.application}")
+                raise _NotYetThere(f"{inner} has no application {new.application}")
             return old
 
         return earlier_of(str(inner), tree, read, old_options, look, baseline)

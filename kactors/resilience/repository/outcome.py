@@ -63,7 +63,8 @@ class Entry:
         reason: why it has its status, with the remedy if it was not checked.
         former: its name in the old version, if that was another.
         parent: the deployer that has kept it from being checked, whose row stands for it.
-        finding, warning: what its status means for the verdict.
+        notice: what its status means for the verdict; the reason has its text.
+        remarks: further findings and gaps, which its report lacks.
     """
 
     name: str
@@ -73,8 +74,14 @@ class Entry:
     former: str = attrs.field(default="", kw_only=True)
     parent: str = attrs.field(default="", kw_only=True)
     report: Report | None = attrs.field(default=None, kw_only=True)
-    finding: Notice | None = attrs.field(default=None, kw_only=True)
-    warning: Notice | None = attrs.field(default=None, kw_only=True)
+    notice: Notice | None = attrs.field(default=None, kw_only=True)
+    remarks: tuple[Notice, ...] = attrs.field(default=(), kw_only=True)
+
+    @property
+    def notices(self) -> list[Notice]:
+        """All that it contributes to the verdict besides its report."""
+        remarks = (_of(self.name, remark) for remark in self.remarks)
+        return [*filter(None, [self.notice]), *remarks]
 
     @property
     def note(self) -> str:
@@ -115,7 +122,7 @@ class Outcome:
 
     @cached_property
     def judgement(self) -> Judgement:
-        """The verdict, with the findings and the warnings of all applications."""
+        """The verdict, with the notices of all applications."""
         reports = {entry.name: entry.report.judgement for entry in self.entries if entry.report}
         unchecked = [entry for entry in self.rows if entry.status is Status.NOT_CHECKED]
         undecided = [name for name, one in reports.items() if one.verdict == "inconclusive"]
@@ -140,9 +147,11 @@ class Outcome:
             Evidence("applications-checked", not_checked, not unchecked),
             Evidence("applications-judged", no_verdict, not undecided),
         )
-        findings = [entry.finding for entry in self.entries if entry.finding]
+        # The row of an application shows its findings, so they count as failures of runs.
+        notices = [notice for entry in self.entries for notice in entry.notices]
+        findings = [notice for notice in notices if notice.kind == "finding"]
         findings += (_of(name, one) for name in reports for one in reports[name].findings)
-        warnings = [*self.warnings, *(entry.warning for entry in self.entries if entry.warning)]
+        warnings = [*self.warnings, *(notice for notice in notices if notice.kind != "finding")]
         warnings += (_of(name, one) for name in reports for one in reports[name].warnings)
         return judge(
             Coverage(evidence=evidence),
@@ -157,7 +166,7 @@ class Outcome:
 
     @property
     def own_warnings(self) -> list[Notice]:
-        """The warnings that neither the list nor the result of an application shows."""
+        """The gaps and warnings that neither the list nor the result of an application shows."""
         return [warning for warning in self.warnings if warning in self.judgement.warnings]
 
     @property
@@ -176,11 +185,15 @@ class Outcome:
 
     def verdict_of(self, entry: Entry) -> str | None:
         """Return the verdict that an application contributes; None if it has none."""
-        if entry.report:
-            return entry.report.judgement.verdict
-        if entry.finding and not self.acceptance.accepts(entry.finding):
+        kinds = {notice.kind for notice in self.open_notices(entry)}
+        own = entry.report.judgement.verdict if entry.report else None
+        if "finding" in kinds or own == "violated":
             return "violated"
-        return "inconclusive" if entry.status is Status.NOT_CHECKED else None
+        return "inconclusive" if "gap" in kinds or entry.status is Status.NOT_CHECKED else own
+
+    def open_notices(self, entry: Entry) -> list[Notice]:
+        """Return the notices of an application, besides its report, that are not accepted."""
+        return [notice for notice in entry.notices if not self.acceptance.accepts(notice)]
 
     def urgency_of(self, entry: Entry) -> tuple[int, int, bool, bool]:
         """Return a key that is greater for an application that people should look at sooner."""

@@ -69,18 +69,18 @@ class Peers:
                 continue
             before = self._releases_of({a.name: old for a in edited if (old := changed[a])}, olds)
             gone = {old.name: old for old in removed if old.destination == cluster}
-            before |= self._releases_of(gone, olds, may_download=False)
+            before |= self._releases_of(gone, olds)
             self._follow_among(peers, Neighbourhood(before, after, [*after]), news)
 
     def _releases_of(
-        self, named: Mapping[str, Application], renderings: Renderings, *, may_download: bool = True
+        self, named: Mapping[str, Application], renderings: Renderings
     ) -> dict[str, Release]:
         """Return the releases of those among some applications that can be read."""
         releases = {}
         for name, application in named.items():
             self._progress(f"rendering {name} of {renderings.tree.title}")
             with suppress(KactorsError):
-                reading = renderings.of(application, may_download=may_download)
+                reading = renderings.of(application)
                 releases[name] = self._release_of(reading)
         return releases
 

@@ -23,18 +23,16 @@ class Renderings:
         self.tree, self._options, self._scratch = tree, options, scratch
         self._known: dict[Application, Reading | KactorsError] = {}
 
-    def of(self, application: Application, *, may_download: bool = True) -> Reading:
+    def of(self, application: Application) -> Reading:
         """Return the reading of an application.
 
         Raises:
             KactorsError: it is malformed, or a part cannot be had.
         """
         if application not in self._known:
-            # With an empty folder of charts, nothing is downloaded.
-            charts = self._options["charts"] or (None if may_download else self._scratch())
             try:
                 with self.tree.entered():
-                    reading = application.read({**self._options, "charts": charts}, self._scratch)
+                    reading = application.read(self._options, self._scratch)
                 self._known[application] = reading
             except KactorsError as problem:
                 self._known[application] = problem

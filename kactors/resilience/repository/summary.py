@@ -8,6 +8,7 @@ from typing import Any, Final, Literal
 
 from kactors.console.plain_text import counted
 from kactors.console.safe_output import write_baseline, write_text
+from kactors.evidence.notice import Notice
 from kactors.resilience.report import sarif as code_scanning
 from kactors.resilience.report.text import escaped, folded
 from kactors.resilience.repository.outcome import Entry, Outcome, Status
@@ -30,9 +31,17 @@ def _status(outcome: Outcome, entry: Entry) -> str:
     return entry.status if is_implied else f"{entry.status}, {verdict}"
 
 
-def _note(entry: Entry) -> str:
-    notice = entry.finding or entry.warning
-    return f"{entry.note} [{notice.id}]" if notice else entry.note
+def _note(outcome: Outcome, entry: Entry) -> str:
+    """Return why an application has its status, and a line for each of its further remarks."""
+
+    def label(notice: Notice) -> str:
+        return "accepted" if outcome.acceptance.accepts(notice) else notice.kind
+
+    note = entry.note
+    if entry.notice:
+        note = f"{label(entry.notice)}: {note} [{entry.notice.id}]"
+    remarks = (f"{label(remark)}: {remark.with_id}" for remark in entry.remarks)
+    return "\n".join(filter(None, (*remarks, note)))
 
 
 def _children(outcome: Outcome, entry: Entry) -> list[str]:
@@ -49,15 +58,17 @@ def lines(outcome: Outcome) -> Iterator[str]:
     width = max(map(len, statuses.values()), default=0)
     for entry in sorted(outcome.rows, key=outcome.urgency_of):  # the end of a log is read first
         yield f"{statuses[entry.name]:{width}}  {entry.name}"
-        yield from indent(_note(entry), " " * (width + 4)).splitlines()
+        yield from indent(_note(outcome, entry), " " * (width + 4)).splitlines()
         yield from (f"{Status.NOT_CHECKED:{width}}  {text}" for text in _children(outcome, entry))
-    yield from (f"warning: {warning.with_id}" for warning in outcome.own_warnings)
+    yield from (warning.with_kind for warning in outcome.own_warnings)
     yield from (outcome.counts, outcome.headline)
 
 
 def _row(outcome: Outcome, entry: Entry) -> str:
-    note = shorten(_note(entry), _NOTE_MAX, placeholder=" ...")
-    if outcome.verdict_of(entry) and not entry.report:  # a report has its own places
+    note = shorten(_note(outcome, entry), _NOTE_MAX, placeholder=" ...")
+    if outcome.verdict_of(entry) and (
+        entry.remarks or not entry.report
+    ):  # a report has its own places
         note = f"In {entry.origin.file.as_posix()}:{entry.origin.line}: {note}"
     row = f"| {escaped(entry.name)} | {_status(outcome, entry)} | {escaped(note)} |"
     return row + "".join(f"\n| {t} | {Status.NOT_CHECKED} | |" for t in _children(outcome, entry))
@@ -66,12 +77,14 @@ def _row(outcome: Outcome, entry: Entry) -> str:
 def markdown(outcome: Outcome) -> str:
     """Return a summary for a pull request. If it is too long, the least urgent parts are cut."""
     entries = outcome.rows
-    quiet = [entry for entry in entries if entry.status is Status.UNCHANGED and not entry.note]
+    quiet = [
+        entry for entry in entries if entry.status is Status.UNCHANGED and not _note(outcome, entry)
+    ]
     rows = [_row(outcome, entry) for entry in entries if entry not in quiet]
     parts = [f"## {escaped(outcome.headline)}\n\n{outcome.counts}\n"]
     if rows:
         parts += ["| application | status | note |\n|---|---|---|", *rows]
-    parts += (f"\nWarning: {escaped(warning.with_id)}" for warning in outcome.own_warnings)
+    parts += (f"\n{one.kind.title()}: {escaped(one.with_id)}" for one in outcome.own_warnings)
     for entry in entries:
         if entry.report and outcome.verdict_of(entry) == "held":
             # HTML does not know the escapes of Markdown.
@@ -99,13 +112,15 @@ def sarif(outcome: Outcome) -> str:
     """Return the findings of all applications, and an error for each that lacks a verdict."""
     results = []
     for entry in outcome.rows:
-        verdict, text = outcome.verdict_of(entry), f"{entry.name}: {_note(entry)}"
+        verdict, text = outcome.verdict_of(entry), f"{entry.name}: {_note(outcome, entry)}"
         if entry.report:
             results += entry.report.sarif
+        if entry.report and entry.report.judgement.verdict == "inconclusive":
             text = f"{entry.name}: {entry.report.judgement.headline}"
-        if verdict == "inconclusive" or (verdict == "violated" and entry.finding):
-            rule = entry.finding.code if entry.finding else "not-checked"
-            with chdir(outcome.top):
+        findings = [one for one in outcome.open_notices(entry) if one.kind == "finding"]
+        rules = ["not-checked"] if verdict == "inconclusive" else [one.code for one in findings]
+        with chdir(outcome.top):
+            for rule in dict.fromkeys(rules):
                 results.append(code_scanning.error_at(entry.origin, rule, entry.name, text))
     return code_scanning.log_of(outcome.judgement, results)
 
@@ -115,7 +130,10 @@ def junit(outcome: Outcome) -> str:
     cases: list[Case] = []
     suites: list[tuple[str, list[Case]]] = []
     for entry in outcome.entries:
-        verdict, message = outcome.verdict_of(entry), f"{_status(outcome, entry)}: {_note(entry)}"
+        verdict, message = (
+            outcome.verdict_of(entry),
+            f"{_status(outcome, entry)}: {_note(outcome, entry)}",
+        )
         if entry.report:
             suites += ((f"{entry.name}: {name}", tests) for name, tests in entry.report.suites)
         cases.append(Case(entry.name, _TESTS[verdict], message.rstrip(": ")))

@@ -1,7 +1,7 @@
 """The check of all applications below a folder, from their discovery to the outcome."""
 
 import json
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
@@ -13,7 +13,7 @@ from kactors.api.dumps.dump import read_dump
 from kactors.api.meta import name_of
 from kactors.console.plain_text import listed
 from kactors.errors import KactorsError
-from kactors.evidence.acceptance import Acceptance
+from kactors.evidence.acceptance import Acceptance, Rule
 from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import Progress
 from kactors.resilience.check import Check, NoWorkloads
@@ -25,6 +25,7 @@ from kactors.resilience.command import (
     scratch_folders,
 )
 from kactors.resilience.diagnosis.baseline import Baseline
+from kactors.resilience.diagnosis.remarks import is_among
 from kactors.resilience.inputs.gitops.repository import Repository
 from kactors.resilience.inputs.reading import Reading, has_workloads, with_notes
 from kactors.resilience.inputs.resource_table import read_table
@@ -40,7 +41,7 @@ from kactors.resilience.repository.old_release import (
 )
 from kactors.resilience.repository.outcome import Entry, Outcome, Report, Status
 from kactors.resilience.repository.peers import Peers
-from kactors.resilience.repository.removal import data_note
+from kactors.resilience.repository.removal import NO_LOSS, Loss, loss_of, replaced_deployer
 from kactors.resilience.repository.renderings import Renderings
 from kactors.resilience.repository.revision import Tree, export
 from kactors.resilience.repository.settings import narrowed, settings_of, with_absolute_paths
@@ -67,6 +68,8 @@ class Survey:
     _entries: dict[Application, Entry] = attrs.field(factory=dict, init=False)
     _warnings: list[Notice] = attrs.field(factory=list, init=False)
     _baselines: dict[str, Baseline] = attrs.field(factory=dict, init=False)
+    #: The notices of the baseline as a whole.
+    _earlier: list[Notice] = attrs.field(factory=list, init=False)
     #: The settings and the values of ``--accept`` that have had an effect.
     _used: set[tuple[str, str]] = attrs.field(factory=set, init=False)
     _top: Path = attrs.field(factory=Path, init=False)
@@ -85,11 +88,17 @@ class Survey:
             previous=str(self.options["previous"] or ""),
             entries=sorted(self._entries.values(), key=lambda entry: entry.name),
             warnings=self._warnings,
-            acceptance=self._acceptance,
+            acceptance=self._acceptance.plus(Rule(notice.id) for notice in self._known()),
             strict=self.options["strict"],
             interrupted=not self._is_done,
             out_of_time=out_of_time,
         )
+
+    def _known(self) -> Iterator[Notice]:
+        """Yield the findings of applications without a report that the baseline has, too."""
+        for entry in self._entries.values():
+            findings = (remark for remark in entry.remarks if remark.kind == "finding")
+            yield from (finding for finding in findings if is_among(finding, self._earlier))
 
     def run(self) -> None:
         """Check each application that has changed.
@@ -153,7 +162,9 @@ class Survey:
                     f"{name} of the baseline is no longer deployed, or has another name; if that "
                     "is intended, write the baseline again with --json and without --baseline"
                 )
-                self._warnings.append(Notice("application-removed", text, application=name))
+                self._warnings.append(
+                    Notice("application-removed", text, case=NO_LOSS.case, application=name)
+                )
 
     @property
     def _waiting(self) -> list[Application]:
@@ -178,7 +189,8 @@ class Survey:
         if options["cluster"]:
             read_dump(options["cluster"])
         if file := options["baseline"]:
-            self._baselines = _baselines_in(file, has_old_version=bool(options["previous"]))
+            has_old_version = bool(options["previous"])
+            self._baselines, self._earlier = _baselines_in(file, has_old_version=has_old_version)
         self.options = {**options, "baseline": None}
 
     def _progress(self, activity: str) -> None:
@@ -247,15 +259,16 @@ class Survey:
                     entry = self._entries[new]
                     self._entries[new] = attrs.evolve(entry, status=Status.UNCHANGED, reason=reason)
 
-    def _enter_removal(self, old: Application, note: str = "") -> None:
+    def _enter_removal(self, old: Application, loss: Loss = NO_LOSS) -> None:
         reason = (
             "it is no longer deployed, and no event tests what depends on it; check that nothing "
             "does"
         )
-        if note:
-            reason += f". {note}"
-        warning = Notice("application-removed", f"{old.name}: {reason}", application=old.name)
-        self._entries[old] = Entry(old.name, old.origin, Status.REMOVED, reason, warning=warning)
+        if loss.note:
+            reason += f". {loss.note}"
+        text = f"{old.name}: {reason}"
+        notice = Notice("application-removed", text, case=loss.case, application=old.name)
+        self._entries[old] = Entry(old.name, old.origin, Status.REMOVED, reason, notice=notice)
 
     def _name_lost_data(self, pairs: Mapping[Application, Application], olds: Renderings) -> None:
         """Say which data a deployer may take with it that is removed, or gets another name."""
@@ -263,15 +276,14 @@ class Survey:
             old = pairs.get(one)
             if entry.status is Status.REMOVED:
                 self._progress(f"looking for the data of {one.name}")
-                self._enter_removal(one, data_note(one, olds))
-            elif old and old.is_deployed and old.lineage[-1] != one.lineage[-1]:
+                self._enter_removal(one, loss_of(one, olds))
+            elif old and (deployer := replaced_deployer(old, one)):
                 self._progress(f"looking for the data of {old.name}")
-                if note := data_note(old, olds):
-                    text = (
-                        f"{old.lineage[-1]} is deleted, as {one.name} replaces it. {note}. Retain "
-                        "or back up the data before you deploy"
-                    )
-                    self._warnings.append(Notice("application-removed", text, application=old.name))
+                case, note = loss_of(old, olds)
+                if note:
+                    text = f"{deployer} is deleted, as {one.name} replaces it. {note}"
+                    remark = Notice("application-removed", text, case=case, application=old.name)
+                    self._entries[one] = attrs.evolve(entry, remarks=(*entry.remarks, remark))
 
     def _doubt_removals(self, news: Sequence[Application], paired: Container[Application]) -> None:
         """Take back the removals below a parent that was not checked, which may still have them."""
@@ -326,12 +338,15 @@ class Survey:
                 self._check(new, reading, among_peers(earlier), count)
             except NoWorkloads as problem:
                 self._entries[new] = self._without_workloads(new, str(problem), earlier)
-                if old and olds and not (earlier.warnings or self._entries[new].finding):
+                had_workloads = earlier.source or earlier.baseline
+                if old and olds and not (earlier.warnings or had_workloads):
                     with olds.tree.entered():
                         earlier = earlier_without_workloads(old.name, olds.of(old), self.options)
                     self._compare(new, reading, among_peers(earlier))
                 elif dangling:
                     self._compare(new, reading, among_peers(Earlier(reading.source)))
+                else:
+                    self._enter_remarks(new, problem.remarks)
         except KactorsError as problem:
             origin = template_in(str(problem)) or entry.origin
             self._entries[new] = attrs.evolve(entry, origin=origin, reason=str(problem))
@@ -346,7 +361,7 @@ class Survey:
             self._warnings.append(warning)
             del self._entries[file]
         else:
-            self._entries[file] = attrs.evolve(self._entries[file], reason=reason, warning=warning)
+            self._entries[file] = attrs.evolve(self._entries[file], reason=reason, notice=warning)
 
     def _renders_as_before(
         self, new: Application, old: Application, news: Renderings, olds: Renderings
@@ -403,15 +418,23 @@ class Survey:
         if result.judgement.verdict == "violated":
             report = Report.of(result, new.origin)
             entry = self._entries[new]
-            self._entries[new] = attrs.evolve(entry, reason="", warning=None, report=report)
+            self._entries[new] = attrs.evolve(entry, reason="", notice=None, report=report)
             self.on_result(result)
+        else:  # no event was run, so the missing evidence says nothing
+            gaps = (gap for gap in result.judgement.gaps if gap.code != "missing-evidence")
+            self._enter_remarks(new, gaps)
+
+    def _enter_remarks(self, new: Application, remarks: Iterable[Notice]) -> None:
+        """Give an application that has no report the findings and the gaps in its input."""
+        serious = tuple(remark for remark in dict.fromkeys(remarks) if remark.kind != "warning")
+        self._entries[new] = attrs.evolve(self._entries[new], remarks=serious)
 
     def _without_workloads(self, new: Application, reason: str, earlier: Earlier) -> Entry:
         entry = attrs.evolve(self._entries[new], status=Status.WITHOUT_WORKLOADS, reason=reason)
         if earlier.source or earlier.baseline:
             reason += ". It had workloads before: restore them, or accept this"
             finding = Notice("workloads-gone", reason, application=new.name)
-            return attrs.evolve(entry, reason=reason, finding=finding)
+            return attrs.evolve(entry, reason=reason, notice=finding)
         if not self.options["previous"]:
             return entry
         reason += (
@@ -419,7 +442,7 @@ class Survey:
             "yourself"
         )
         warning = Notice("change-not-tested", reason, application=new.name)
-        return attrs.evolve(entry, reason=reason, warning=warning)
+        return attrs.evolve(entry, reason=reason, notice=warning)
 
     def _note_use(self, check: Check, result: Result) -> None:
         self._used.update(settings_of(attrs.asdict(check, recurse=False)))
@@ -444,9 +467,8 @@ class Survey:
                     input=option,
                 )
         rules = [r for r in self._acceptance.rules if ("accept", r.value) not in self._used]
-        findings = [entry.finding for entry in entries if entry.finding]
-        warnings = [*self._warnings, *(entry.warning for entry in entries if entry.warning)]
-        yield from Acceptance(tuple(rules)).unused(findings, warnings)
+        notices = [notice for entry in entries for notice in entry.notices]
+        yield from Acceptance(tuple(rules)).unused(notices, self._warnings)
 
 
 def _tree_of(folder: Path) -> tuple[Tree, Path]:
@@ -458,12 +480,17 @@ def _tree_of(folder: Path) -> tuple[Tree, Path]:
     return Tree(top, str(folder)), absolute.relative_to(top)
 
 
-def _baselines_in(file: Path, *, has_old_version: bool) -> dict[str, Baseline]:
-    """Return the result of each application, without those that the old version has to replace."""
+def _baselines_in(file: Path, *, has_old_version: bool) -> tuple[dict[str, Baseline], list[Notice]]:
+    """Return the result of each application, and the notices of the whole.
+
+    The results that the old version has to replace are left out.
+    """
     try:
+        document = json.loads(file.read_bytes())
+        notices = [*map(Notice.from_json, document["notices"])]
         results = {
             entry["name"]: entry["result"]
-            for entry in json.loads(file.read_bytes())["applications"]
+            for entry in document["applications"]
             if entry["result"] and not (has_old_version and entry["verdict"] == "inconclusive")
         }
     except ValueError, TypeError, KeyError, RecursionError:
@@ -471,4 +498,5 @@ def _baselines_in(file: Path, *, has_old_version: bool) -> dict[str, Baseline]:
             f"{file} is not a result of `kactors run ROOT --all --json FILE`: write the baseline "
             "with that command"
         ) from None
-    return {name: Baseline.parse(json.dumps(one), str(file)) for name, one in results.items()}
+    baselines = {name: Baseline.parse(json.dumps(one), str(file)) for name, one in results.items()}
+    return baselines, notices

@@ -116,8 +116,7 @@ class Installation:
         objects = [obj for obj in objects if not (is_stand_in(obj) and identity_of(obj) in real)]
         if self.uses_helm:
             objects = [obj if is_stand_in(obj) else in_release(obj) for obj in objects]
-        started = (job for job, is_started in self._cron_jobs.items() if is_started)
-        objects += [_first_job(self._as_simulated(job)) for job in started]
+        objects += self.first_jobs
         # Applied with the rest, a webhook could refuse the objects that its own pods need.
         webhooks = [
             obj for obj in objects if SIMULATED_WEBHOOKS in annotations_of(obj) and stays(obj)
@@ -145,15 +144,14 @@ class Installation:
         )
 
     @cached_property
-    def _cron_jobs(self) -> dict[Workload, bool]:
-        """The simulated CronJobs; true for those whose pods count for a budget, which are run."""
-        return {
-            job: bool(self.release.budgets_of(job))
-            and not job.manifest["spec"].get("suspend")
-            and job.manifest["spec"].get("successfulJobsHistoryLimit") != 0
+    def first_jobs(self) -> list[Object]:
+        """A Job for each simulated CronJob, which does not run on its schedule."""
+        return [
+            _first_job(self._as_simulated(job))
             for job in self.release.jobs
             if job.kind == "CronJob" and self.is_simulated(job)
-        }
+            if not job.manifest["spec"].get("suspend")
+        ]
 
     def as_simulated(self, obj: Object) -> Object:
         """Return a copy of an object of the release that works with simulated containers."""
@@ -191,13 +189,9 @@ class Installation:
                 f"webhooks that no pod of the release serves were left out: {listed(hooks)}; add "
                 "their servers to the release to have them called"
             )
-            yield Notice("objects-left-out", text, reason="webhook", names=as_field(hooks))
-        if idle := [job.label for job, is_started in self._cron_jobs.items() if not is_started]:
-            text = (
-                f"these CronJobs were not started: {listed(idle)}; to test one, add a Job with "
-                "its template"
+            yield Notice(
+                "objects-left-out", text, case="auxiliary", reason="webhook", names=as_field(hooks)
             )
-            yield Notice("cron-job-not-started", text, names=as_field(idle))
 
     def with_release(self, release: Release) -> "Installation":
         """Return the installation of a changed release, which may need a larger cluster."""
@@ -335,7 +329,7 @@ class Installation:
         if workload not in self.release.workloads:
             usual = {f"{PREFIX}memory-bytes": _MEMORY_BYTES, **_QUICK_PULL}
             put(template, usual | annotations_of(template), "metadata", "annotations")
-            if workload in self._cron_jobs:
+            if workload.kind == "CronJob" and self.is_simulated(workload):
                 manifest["spec"]["suspend"] = True  # its schedule would only make runs differ
             return manifest
         annotations = self._behaviour(workload) | _QUICK_PULL | annotations_of(template)
@@ -394,6 +388,8 @@ def _first_job(cron_job: Object) -> Object:
     """Return the Job of ``kubectl create job --from``."""
     metadata = {"name": f"{name_of(cron_job)}-1", "namespace": cron_job["metadata"]["namespace"]}
     spec = cron_job["spec"]["jobTemplate"]["spec"]
+    if cron_job["spec"].get("successfulJobsHistoryLimit") == 0:  # its pods would count for budgets
+        spec = spec | {"ttlSecondsAfterFinished": 0}
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
 
 

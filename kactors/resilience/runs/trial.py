@@ -234,6 +234,7 @@ def _test_release(environment: RunEnvironment, trial: Trial, run: _Run) -> None:
     refused = _refused_objects(environment)
     trial.failures += [(INSTALL, failure) for failure in _failures_in(environment)]
     placement = _placement(environment, trial)
+    trial.warnings += _unfinished_cron_jobs(environment, installation)
     trial.names.update(_names_in(environment))
     planned = events_for(installation, placement, refused)
     run(environment, installation, [e for e in planned if e.kind in trial.kinds and placement])
@@ -303,13 +304,14 @@ def _changes(environment: RunEnvironment, upgrade: Upgrade, trial: Trial) -> Ite
     for failure in environment.admin.helm_failures:
         # Its StorageClass may be made up, and then nobody knows whether it waits for a pod.
         is_pending = (failure.reason, failure.obj["kind"]) == ("not-ready", "PersistentVolumeClaim")
-        verb = "may" if is_pending else "does"
+        verb, case = ("may", "assumed") if is_pending else ("does", "")
         text = (
             f"the old release {verb} not install: {HelmFailed([failure])}; give a version that "
             "installs with --from"
         )
+        name = title_of(failure.obj)
         trial.warnings.append(
-            Notice("upgrade-not-tested", text, reason="old-install", name=title_of(failure.obj))
+            Notice("upgrade-not-tested", text, case=case, reason="old-install", name=name)
         )
     for old, new in upgrade.pairs:
         pods, fewest = pods_of.get(new.label, ()), upgrade.old.cluster.fewest_pods(old)
@@ -328,6 +330,23 @@ def _changes(environment: RunEnvironment, upgrade: Upgrade, trial: Trial) -> Ite
                 labels.append(new.label)
     planned = changes_for(upgrade, labels, _refused_objects(environment))
     return (event for event in planned if event.kind in trial.kinds)
+
+
+def _unfinished_cron_jobs(
+    environment: RunEnvironment, installation: Installation
+) -> Iterator[Notice]:
+    """Yield a notice for each CronJob whose first Job has not succeeded."""
+    records = environment.records
+    for job in installation.first_jobs:
+        namespace, name = namespace_of(job), name_of(job)
+        pod = _last_pod(records, job)
+        if not pod or field(pod, "status", "phase") != "Succeeded":
+            reason = reason_of(records, pod) if pod else refusal_text(records, namespace, name)
+            text = (
+                f"the Job {name}, which was started from its CronJob, did not succeed: "
+                f"{reason or 'it got no pod'}; correct the CronJob, or supply what it waits for"
+            )
+            yield Notice("job-not-finished", text, name=name)
 
 
 def _names_in(environment: RunEnvironment) -> list[str]:
@@ -392,6 +411,7 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
                     f"no calls were made to Service {name_of(port.service)}: declare the port "
                     f"{port.target}, at which {workload.label} listens, as a containerPort in its "
                     "pod template",
+                    case="auxiliary" if release.ports_of(workload) else "",
                     names=f"{name_of(port.service)}/{port.target}",
                 )
                 for port in release.ports

@@ -165,7 +165,7 @@ class Upgrade:
                 f"the upgrade removes {listed(gone)}, for which no outage was measured; check "
                 "that no client still needs what is removed"
             )
-            yield Notice("removed-by-upgrade", text, names=as_field(gone))
+            yield Notice("removed-by-upgrade", text, case="workload", names=as_field(gone))
         new = self.new.release
         kept = {port.address for port in new.all_ports}
         kept |= {

@@ -32,6 +32,7 @@ from kactors.wire.documents import MalformedDocument, read_documents
 
 #: A comma begins another setting, unless helm complains that it does not.
 _NEXT_SETTING: Final = re.compile(r"(?<!\\),(?=[^,=]+=)")
+_DRY_RUN: Final = ("--dry-run=server", "--disable-openapi-validation")
 _HEADER: Final = b"---\n# Source: %s\n"
 
 
@@ -39,9 +40,18 @@ def _helm_for(chart: Path) -> str:
     return find_program(("helm",), chart, "a Helm chart", "https://helm.sh/docs/intro/install/")
 
 
-def has_lookup(chart: Path) -> bool:
-    """Return whether the user's helm has ``--dry-run=server``, without which lookups are empty."""
-    return not (3, 0) <= helm_version(_helm_for(chart)) < (3, 13)
+def require_lookup(chart: Path) -> None:
+    """Refuse a helm without ``--dry-run=server``, with which kept passwords would seem to change.
+
+    Raises:
+        InvalidScenario: ``helm`` is missing or too old.
+    """
+    major, minor = helm_version(_helm_for(chart))
+    if (3, 0) <= (major, minor) < (3, 13):
+        raise InvalidScenario(
+            f"{chart} needs Helm 3.13 or later, because `lookup` finds nothing with Helm "
+            f"{major}.{minor}: install a newer helm"
+        )
 
 
 def helm_template(chart: Path, options: ChartOptions, api: RenderingApi) -> bytes:
@@ -60,15 +70,12 @@ def helm_template(chart: Path, options: ChartOptions, api: RenderingApi) -> byte
         if options.deployer is not Deployer.ARGO_CD:
             if options.is_upgrade:
                 arguments.append("--is-upgrade")
-            connected = [*arguments, *_dry_run(chart)]
+            connected = [*arguments, *_DRY_RUN]
             # Without this, Helm 3 does not ask for the capabilities. Helm 4 refuses it.
             if helm_version(_helm_for(chart))[0] == 3:
                 connected.append("--validate")
             log = _run([*connected, "--output-dir=out"], chart, options, api, folder)
-            if (output := _documents_in(folder / "out", log)) is not None:
-                return output
-            with suppress(RenderingRefused):
-                return _run(connected, chart, options, RenderingApi(options), folder)
+            return _documents_in(folder / "out", log)
         minor = minor_of(options.kubernetes)
         arguments += [f"--kube-version={full_version(minor)}"]
         # Older versions of Helm 3 do not split this option at commas.
@@ -84,7 +91,7 @@ def helm_upgrade(chart: Path, options: ChartOptions, api: RenderingApi) -> bytes
         InvalidScenario: as `helm_template`; also for unexpected kinds and invalid metadata.
     """
     with _private_folder(chart) as folder:
-        output = _run(["upgrade", *_dry_run(chart), "--output=json"], chart, options, api, folder)
+        output = _run(["upgrade", *_DRY_RUN, "--output=json"], chart, options, api, folder)
     try:
         release = json.loads(output.rstrip().rpartition(b"\n")[2])  # warnings may come first
     except ValueError:
@@ -97,23 +104,13 @@ def helm_upgrade(chart: Path, options: ChartOptions, api: RenderingApi) -> bytes
     return b"".join((release.get("manifest", "").encode(), *hooks))
 
 
-def _dry_run(chart: Path) -> list[str]:
-    option = "--dry-run=server" if has_lookup(chart) else "--dry-run"
-    return [option, "--disable-openapi-validation"]
-
-
-def _documents_in(folder: Path, log: bytes) -> bytes | None:
-    """Return the written documents in the order of helm's log; None if some are lost.
-
-    Before Helm 3.12, a hook overwrites the other objects of its template.
-    """
+def _documents_in(folder: Path, log: bytes) -> bytes:
+    """Return the written documents in the order of helm's log."""
     names = re.findall(rb"(?m)^wrote out/(.+)", log)
     documents = {
         name: (folder / fsdecode(name)).read_bytes().split(_HEADER % name, count)[1:]
         for name, count in Counter(names).items()
     }
-    if sum(map(len, documents.values())) < len(names):
-        return None
     return b"".join(_HEADER % name + documents[name].pop(0) for name in names)
 
 

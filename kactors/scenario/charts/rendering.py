@@ -13,7 +13,7 @@ from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.evidence.notice import Notice
 from kactors.scenario.charts.api import Lookup, RenderingApi, type_of
-from kactors.scenario.charts.commands import has_lookup, helm_template, helm_upgrade
+from kactors.scenario.charts.commands import helm_template, helm_upgrade, require_lookup
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import (
     Source,
@@ -24,10 +24,6 @@ from kactors.scenario.manifest_files import (
 from kactors.scenario.manifest_rendering import ChartOptions, Deployer, RenderingRefused, in_release
 from kactors.scenario.script.hooks import stays
 
-_WITHOUT_LOOKUP: Final = (
-    "with a helm older than 3.13, `lookup` finds nothing, so the passwords that a chart keeps "
-    "seem to change in upgrades, and `.Capabilities` may have removed APIs: install a newer helm"
-)
 _WITHOUT_CLUSTER: Final = "the chart was rendered with an empty `lookup`, as by `helm template`"
 
 
@@ -35,24 +31,21 @@ def render_chart(chart: Path, options: ChartOptions) -> Source:
     """Return the objects of a chart with its CRDs, but without its tests.
 
     Raises:
-        InvalidScenario: ``helm`` is missing, or refuses the chart or the values.
+        InvalidScenario: ``helm`` is missing or too old, or refuses the chart or the values.
     """
     options = _with_definitions(options, options.installed)
     if options.deployer is Deployer.ARGO_CD:
         return _template(chart, options)
+    require_lookup(chart)
     earlier = options.earlier and (options.earlier.original or options.earlier)
     if not options.is_upgrade:
-        source = _installation(chart, options, earlier)
-    elif earlier:
-        source = _upgrade(chart, options, earlier)
-    else:
-        earlier = _installation(chart, attrs.evolve(options, is_upgrade=False), None)
-        own = [_as_installed(obj, options) for obj in earlier.objects if stays(obj)]
-        options = attrs.evolve(options, installed=[*options.installed, *own])
-        source = _upgrade(chart, _with_definitions(options, own), earlier)
-    if has_lookup(chart):
-        return source
-    return _with_warning(source, Notice("helm-too-old", _WITHOUT_LOOKUP))
+        return _installation(chart, options, earlier)
+    if earlier:
+        return _upgrade(chart, options, earlier)
+    earlier = _installation(chart, attrs.evolve(options, is_upgrade=False), None)
+    own = [_as_installed(obj, options) for obj in earlier.objects if stays(obj)]
+    options = attrs.evolve(options, installed=[*options.installed, *own])
+    return _upgrade(chart, _with_definitions(options, own), earlier)
 
 
 def _as_installed(obj: Object, options: ChartOptions) -> Object:
@@ -189,8 +182,6 @@ def excuse_for(problem: InvalidScenario, installation: Source, options: ChartOpt
     """Return why an upgrade that does not render may do so in the user's cluster, if it may."""
     if options.deployer is Deployer.ARGO_CD or not isinstance(problem, RenderingRefused):
         return ""
-    if installation.chart and not has_lookup(installation.chart):
-        return "this helm has no `lookup`"
     if any(warning.code == "empty-lookup" for warning in installation.ignored):
         return "the chart needs more than a new cluster has"
     if problem.lookups and _needs_controller(problem.lookups[-1], reason_of(problem)):

@@ -68,9 +68,15 @@ def render_application(space: Workspace, application: Manifest) -> Rendering:
             "effect in a real cluster"
         )
         space.warnings.append(
-            Notice("ignored-input", message, input=as_field(ignored), of=application)
+            Notice("ignored-input", message, case="tuning", input=as_field(ignored), of=application)
         )
     space.warn_unread(spec, _HARMLESS)
+    if any("plugin" in source.data for source in sources):
+        text = (
+            f"the plugin of {application} was not run: render the application yourself, and "
+            "check its output with `kactors run`"
+        )
+        space.warnings.append(Notice("part-not-built", text, kind="plugin", name=application.name))
     automated = spec.map("syncPolicy").data.get("automated")
     if automated is not None and not field(automated, "prune"):
         inherited.append("Prune=false")
@@ -136,7 +142,7 @@ def _expanded(space: Workspace, application: Manifest, text: str) -> str:
                 "that into the Application"
             )
             space.warnings.append(
-                Notice("variable-not-resolved", text, reason="no-value", names=name)
+                Notice("variable-not-resolved", text, case="assumed", reason="no-value", names=name)
             )
             return placeholder(name)
         # Its name may be a part of a password.

@@ -86,10 +86,10 @@ def _stored_chart(space: Workspace, name: str, version: str) -> Path | None:
     if best and not fit(best)[0]:
         text = (
             f"version {best} of the chart {name} from --charts was used in place of "
-            f"{version or 'the latest'}; if they differ, put that version into the folder of "
-            "--charts"
+            f"{version or 'the latest'}; put that version into the folder of --charts"
         )
-        space.warnings.append(Notice("source-replaced", text, source=name))
+        case = "" if version else "assumed"
+        space.warnings.append(Notice("source-replaced", text, case=case, source=name))
     return charts.get(best)
 
 
@@ -239,17 +239,28 @@ def _write(files: Iterable[tuple[Path, bytes]], folder: Path) -> None:
 
 
 def git_path(
-    space: Workspace, url: str, revision: str, path: str, origin: Origin
+    space: Workspace, url: str, revision: str, path: str, origin: Origin, *, is_branch: bool = False
 ) -> tuple[Path, Path]:
-    """Return the root of a Git repository and a path in it; an empty URL is this repository."""
+    """Return the root of a Git repository and a path in it; an empty URL is this repository.
+
+    Args:
+        is_branch: whether the revision is known to follow the repository, unlike a tag.
+    """
     repository, address = space.repository, plain_url(url)
     root, path = repository.root_with(path), path.lstrip("/")
-    if url and address not in repository.remotes:
-        name, last = address.rpartition("/")[2], Path(path).name
-        for folder in (f"{name}-{revision}", f"{name}-{revision.lstrip('v')}", name):
-            if space.charts and ((clone := shortened(space.charts / folder)) / path).exists():
-                space.stand_ins[clone] = origin
-                return clone, inside(clone, clone / path)
+    name, last = address.rpartition("/")[2], Path(path).name
+    is_foreign = bool(url) and address not in repository.remotes
+    # The working tree is what a branch will have when the change is merged.
+    is_main = revision in {"", "HEAD", "main", "master"}
+    is_pinned = not (is_main or is_branch or repository.follows(revision))
+    clones = [f"{name}-{revision}", f"{name}-{revision.lstrip('v')}"]
+    if is_foreign:
+        clones.append(name)
+    for folder in clones if is_foreign or is_pinned else ():
+        if space.charts and ((clone := shortened(space.charts / folder)) / path).exists():
+            space.stand_ins[clone] = origin
+            return clone, inside(clone, clone / path)
+    if is_foreign:
         is_here = (root / path).exists() and bool(last or not repository.remotes)
         chart_name = last or re.sub(r"^helm-|(-helm)?(-charts?)?$", "", name)
         if not (is_here and last) and (chart := _stored_chart(space, chart_name, revision)):
@@ -264,13 +275,18 @@ def git_path(
             f"this checkout was used for {address}, which is not its remote; if that is another "
             "repository, clone it and give it with --charts"
         )
-        space.warnings.append(Notice("source-replaced", text, source=address))
-    if revision not in {"", "HEAD", "main", "master"}:
-        text = (
-            f"the working tree was used in place of the revision {revision}; check out that "
-            "revision if it differs"
+        space.warnings.append(Notice("source-replaced", text, case="assumed", source=address))
+    if not is_main:
+        case, advice = "assumed", "check out that revision if it differs"
+        if is_pinned:
+            case = ""
+            advice = (
+                f"clone it to DIR/{name}-{revision} and give --charts DIR, or fetch that branch"
+            )
+        text = f"the working tree was used in place of the revision {revision}; {advice}"
+        space.warnings.append(
+            Notice("source-replaced", text, case=case, source=f"revision of {address}")
         )
-        space.warnings.append(Notice("source-replaced", text, source=f"revision of {address}"))
     return root, inside(root, root / path)
 
 

@@ -70,6 +70,17 @@ class Cluster:
         """The objects of the parts that were needed so far."""
         return [manifest for part in self.parts for manifest in part.objects or ()]
 
+    @property
+    def is_whole(self) -> bool:
+        """Whether Flux itself is started from the entry point, so that the parts have all objects.
+
+        A tenant's repository, for example, gets its sources from that of the platform.
+        """
+        entry = self.parts[0]
+        instances = self._space.repository.manifests("FluxInstance", "fluxcd.controlplane.io/")
+        is_synced = any(_synced_folder(self._space.repository, m) == self.entry for m in instances)
+        return bool(entry.kustomization or is_synced) and not self.gaps
+
     def objects_named(self, kind: str, name: str) -> list[Manifest]:
         """Return objects of a kind, among them all with a name; all of them for an empty one."""
         files = _files_with(self._space.repository, kind, name)
@@ -187,11 +198,17 @@ def _objects_of(flux: Flux, part: Part, scope: Collection[Path] | None) -> list[
     return [m for m in manifests if not scope or m.origin.file in scope]
 
 
+def _synced_folder(repository: Repository, instance: Manifest) -> Path | None:
+    """Return the folder that a FluxInstance deploys; None unless it is in the repository."""
+    path = str(field(instance.obj, "spec", "sync", "path") or "")
+    folder = repository.root / path.lstrip("/")
+    return shortened(folder) if path and folder.is_dir() else None
+
+
 def _entry_points(repository: Repository) -> Iterator[Part]:
     """Yield the places from which Flux is started, and perhaps some that others deploy."""
     for instance in repository.manifests("FluxInstance", "fluxcd.controlplane.io/"):
-        path = str(field(instance.obj, "spec", "sync", "path") or "")
-        if path and (folder := repository.root / path.lstrip("/")).is_dir():
+        if folder := _synced_folder(repository, instance):
             yield _part_at(repository, folder)
     files: dict[Path, list[Part]] = {}
     for manifest in repository.applications("Kustomization"):

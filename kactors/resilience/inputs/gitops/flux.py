@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Collection
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from typing import Final
@@ -96,8 +97,9 @@ class Flux(FluxReferences):
     def _variables(self, kustomization: Manifest, post_build: Fields) -> Variables:
         """Source: fluxcd/pkg kustomize/kustomize_varsub.go, ``varSubstitution``."""
         variables, inline = Variables(), post_build.map("substitute")
+        data_of = partial(self._data, user=kustomization, has_placeholders=True)
         holders = [
-            (reference.text("kind"), reference.text("name"), self._data(reference, kustomization))
+            (reference.text("kind"), reference.text("name"), data_of(reference))
             for reference in post_build.maps("substituteFrom")
         ]
         holders.append(("postBuild", "substitute", {key: inline.text(key) for key in inline.data}))
@@ -153,7 +155,9 @@ class Flux(FluxReferences):
                 f"{release}, and the chart uses it: +{metadata} stood in for that; check that the "
                 "chart works with the real suffix"
             )
-            space.warnings.append(Notice("source-replaced", text, source=f"version of {release}"))
+            space.warnings.append(
+                Notice("source-replaced", text, case="assumed", source=f"version of {release}")
+            )
         for renderer in spec.maps("postRenderers"):
             patches = Fields(_patches(renderer.map("kustomize")), f"postRenderers of {release}")
             rendering = kustomize.post_rendered(space, rendering, patches)
@@ -207,8 +211,8 @@ class Flux(FluxReferences):
         files = [inside(root, root / file) for file in template.texts("valuesFiles")]
         if files and chart / "values.yaml" not in files:
             text = (
-                f"values.yaml was used, though valuesFiles of {release} omits it; list it there, "
-                "or check that its values do not matter"
+                f"values.yaml was used, though valuesFiles of {release} omits it: list it there "
+                "first"
             )
             self.space.warnings.append(
                 Notice("ignored-input", text, input="valuesFiles", of=release)
@@ -235,11 +239,10 @@ class Flux(FluxReferences):
         for reference in spec.maps("valuesFrom"):
             key, target = reference.text("valuesKey") or "values.yaml", reference.text("targetPath")
             subject = f"the key {key} of {reference.text('kind')} {reference.text('name')}"
-            data, is_literal = self._data(reference, release), reference.get("literal", bool)
+            data = self._data(reference, release, has_placeholders=bool(target))
+            is_literal, is_optional = (reference.get(key, bool) for key in ("literal", "optional"))
             text = (data or {}).get(key)
-            is_required = reference.text("kind") == "ConfigMap" and not reference.get(
-                "optional", bool
-            )
+            is_required = reference.text("kind") == "ConfigMap" and not is_optional
             if data is not None and text is None and is_required:  # an operator may fill a Secret
                 raise InvalidScenario(
                     f"{spec.owner} takes values from {subject}, which has "
@@ -247,18 +250,19 @@ class Flux(FluxReferences):
                 )
             if data is not None and (text is None or is_encrypted(text)):
                 state = "missing" if text is None else "encrypted"
+                case = "assumed" if target or (text is None and is_optional) else ""
                 message = (
-                    f"{release} takes values from {subject}, which is {state}; the check lacks "
-                    "them, so give those that matter with --set"
+                    f"{release} takes values from {subject}, which is {state}; move those that "
+                    "are no secrets into its `values`, and give each other one a targetPath"
                 )
                 source = f"{reference.text('name')}/{key}"
                 self.space.warnings.append(
-                    Notice("values-not-read", message, object=release, source=source)
+                    Notice("values-not-read", message, case=case, object=release, source=source)
                 )
             if target in spec.get("values", dict):
                 continue  # Flux merges these last, and a target changes only their nested maps
             may_be_external = data is None and reference.text("kind") == "Secret"
-            if text is None and reference.get("optional", bool) and not may_be_external:
+            if text is None and is_optional and not may_be_external:
                 continue
             if text is None or text.startswith("ENC["):
                 targets |= {target: (placeholder(target), False)} if target else {}

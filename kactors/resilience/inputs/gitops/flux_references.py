@@ -2,7 +2,7 @@
 
 These are sources (such as a GitRepository), ConfigMaps and Secrets with values, and the entries of
 ``dependsOn``. Flux would read them from its cluster, whereas kactors has only the Git repository.
-A missing object causes a warning, or an error if its name is plainly a misspelling of another.
+A missing object causes a notice, or an error if its name is plainly a misspelling of another.
 """
 
 import re
@@ -171,8 +171,9 @@ class FluxReferences:
                 f"{user} refers to {self._absence(reference, user, kind)}; add it, or correct the "
                 "reference"
             )
+            case = "" if self.cluster and self.cluster.is_whole else "assumed"
             self.space.warnings.append(
-                Notice("source-not-found", text, object=user, source=f"{kind} {name}")
+                Notice("source-not-found", text, case=case, object=user, source=f"{kind} {name}")
             )
 
     def _in_source(self, reference: Fields, user: Manifest, path: str) -> tuple[Path, Path]:
@@ -193,12 +194,19 @@ class FluxReferences:
                         "check that the artifact is built from this folder"
                     )
                     self.space.warnings.append(
-                        Notice("source-replaced", text, source=reference.text("name"))
+                        Notice(
+                            "source-replaced", text, case="assumed", source=reference.text("name")
+                        )
                     )
                     return root, inside(root, folder)
-        revisions = map(spec.map("ref").text, ("commit", "name", "semver", "tag", "branch"))
+        ref = spec.map("ref")
+        revisions = map(ref.text, ("commit", "name", "semver", "tag", "branch"))
         revision = next(filter(None, revisions), "").removeprefix("refs/heads/")
-        return git_path(self.space, spec.text("url"), revision, path, user.origin)
+        # Artifacts and buckets are made of the working tree, whatever their tags are called.
+        is_branch = reference.text("kind") != "GitRepository" or revision == ref.text("branch")
+        is_branch |= ref.text("name").startswith("refs/heads/")
+        url = spec.text("url")
+        return git_path(self.space, url, revision, path, user.origin, is_branch=is_branch)
 
     def _before_copying(self, artifact: str, user: Manifest, path: Path) -> str:
         """Return the place from which an ArtifactGenerator copies a path."""
@@ -221,15 +229,25 @@ class FluxReferences:
             raise InvalidScenario(text)
         return folder
 
-    def _data(self, reference: Fields, user: Manifest) -> dict[str, str] | None:
-        """Return the data of a ConfigMap or a Secret; None if the repository lacks it."""
+    def _data(
+        self, reference: Fields, user: Manifest, *, has_placeholders: bool
+    ) -> dict[str, str] | None:
+        """Return the data of a ConfigMap or a Secret; None if the repository lacks it.
+
+        Args:
+            has_placeholders: whether the places of its values are known, and get placeholders.
+        """
         if (holder := self._find(reference, user)) is None:
-            if not reference.get("optional", bool) and not self.is_surveying:
-                self._refuse_slip(reference, user, reference.text("kind"))
-            name = f"{reference.text('kind')} {reference.text('name')}"
-            absence = self._absence(reference, user, reference.text("kind"))
-            message = f"{user} takes values from {absence}; add its manifest if they matter"
-            self.space.warnings.append(Notice("values-not-read", message, object=user, source=name))
+            kind, is_optional = reference.text("kind"), reference.get("optional", bool)
+            if not is_optional and not self.is_surveying:
+                self._refuse_slip(reference, user, kind)
+            # Secrets are often kept out of Git, and not even those in it are used as variables.
+            case = "assumed" if is_optional or (kind == "Secret" and has_placeholders) else ""
+            name, absence = f"{kind} {reference.text('name')}", self._absence(reference, user, kind)
+            message = f"{user} takes values from {absence}; add its manifest to have them checked"
+            self.space.warnings.append(
+                Notice("values-not-read", message, case=case, object=user, source=name)
+            )
             return None
         self.space.redactor.add(holder.obj)
         data, plain = holder.fields("data"), holder.fields("stringData")

@@ -55,11 +55,22 @@ class Repository:
     @cached_property
     def remotes(self) -> set[str]:
         """The `plain_url` of each remote."""
+        lines = self._git("config", "--local", "--get-regexp", r"^remote\..*\.url$")
+        return {plain_url(line.partition(" ")[2]) for line in lines.splitlines()}
+
+    def follows(self, revision: str) -> bool:
+        """Return whether a revision is a branch, here or of a remote, or is checked out."""
+        if self._git("for-each-ref", f"refs/heads/{revision}", f"refs/remotes/*/{revision}"):
+            return True
+        commit = self._git("rev-parse", "--verify", "--end-of-options", f"{revision}^{{commit}}")
+        return bool(commit) and commit == self._git("rev-parse", "HEAD")
+
+    def _git(self, *arguments: str) -> str:
+        """Return the output of a command of Git; empty if it fails."""
         with suppress(InvalidScenario):
-            command = ["git", "config", "--local", "--get-regexp", r"^remote\..*\.url$"]
-            lines = output_of(command, self.root, str(self.root)).decode(errors="replace")
-            return {plain_url(line.partition(" ")[2]) for line in lines.splitlines()}
-        return set()
+            output = output_of(["git", *arguments], self.root, str(self.root))
+            return output.decode(errors="replace")
+        return ""
 
     @cached_property
     def texts(self) -> dict[Path, str]:

@@ -65,6 +65,11 @@ def _defines(crd: Manifest, obj: Object) -> bool:
     return crd.obj["kind"] == "CustomResourceDefinition" and defined == wanted
 
 
+def _definitions_in(repository: Repository, manifest: Manifest) -> list[Manifest]:
+    crds = repository.manifests("CustomResourceDefinition", manifest.obj["kind"])
+    return [crd for crd in crds if _defines(crd, manifest.obj)]
+
+
 def _structure_of(obj: Object, crd: Manifest | None) -> tuple[CustomStructure | None, str]:
     """Return the schema of an object's version in a CRD or else the built-in one, and its name."""
     group, _, version = obj["apiVersion"].rpartition("/")
@@ -114,14 +119,17 @@ def admitted(space: Workspace, manifest: Manifest, others: Iterable[Manifest] = 
     """
     if own := next((other for other in others if _defines(other, manifest.obj)), None):
         return _validated(space, manifest, own)
+    if type_of(manifest.obj) not in _built_in():
+        for crd in _definitions_in(space.repository, manifest):
+            with suppress(InvalidScenario):
+                return _validated(space, manifest, crd)
     try:
         return _validated(space, manifest, None)
     except InvalidScenario as problem:
         # The cluster may run a release that is newer than the built-in schemas.
-        for crd in space.repository.manifests("CustomResourceDefinition", manifest.obj["kind"]):
-            if _defines(crd, manifest.obj):
-                with suppress(InvalidScenario):
-                    return _validated(space, manifest, crd)
+        for crd in _definitions_in(space.repository, manifest):
+            with suppress(InvalidScenario):
+                return _validated(space, manifest, crd)
         raise InvalidScenario(
             f"{problem}. If your cluster's CRD accepts that, add the CRD to the repository"
         ) from None
@@ -132,10 +140,12 @@ def _validated(space: Workspace, manifest: Manifest, definition: Manifest | None
     structure, crd = _structure_of(given, definition)
     if structure is None:
         text = (
-            f"{title} was not validated, as {crd} has no version {given['apiVersion']}; check its "
-            "apiVersion"
+            f"{title} was not validated, as {crd} has no version {given['apiVersion']}; correct "
+            "its apiVersion, or add your cluster's CRD to the repository"
         )
-        space.warnings.append(Notice("crd-not-satisfied", text, object=manifest, names="version"))
+        space.warnings.append(
+            Notice("crd-not-satisfied", text, case="version", object=manifest, names="version")
+        )
         return manifest
     body = {key: value for key, value in given.items() if key not in {"sops", "status"}}
     try:

@@ -8,10 +8,12 @@ from typing import Final, NoReturn
 
 import attrs
 
+from kactors.api.manifest_folders import folder_contents
 from kactors.api.manifests import MANIFEST_SUFFIXES
 from kactors.console.plain_text import listed
 from kactors.console.terminal_text import shell_command
 from kactors.evidence.notice import Notice
+from kactors.resilience.inputs.custom_resources import is_custom
 from kactors.resilience.inputs.gitops import argo_cd, clusters, kustomize
 from kactors.resilience.inputs.gitops.chart_sources import prepared
 from kactors.resilience.inputs.gitops.fields import Manifest
@@ -20,12 +22,14 @@ from kactors.resilience.inputs.gitops.repository import Repository, shortened
 from kactors.resilience.inputs.gitops.schemas import admitted
 from kactors.resilience.inputs.gitops.variables import Variables, is_encrypted, without_ciphertext
 from kactors.resilience.inputs.gitops.workspace import (
+    RenderedChart,
     Rendering,
     Workspace,
     combined,
     manifests_of,
     source_of,
 )
+from kactors.resilience.inputs.lifecycle import ROLLOUT, read_lifecycle
 from kactors.resilience.inputs.reading import (
     APPLICATION_GROUPS,
     Reading,
@@ -38,10 +42,15 @@ from kactors.resilience.terms import as_field
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
 from kactors.scenario.manifest_files import Source, chart_at, read_source
-from kactors.scenario.manifest_rendering import ChartOptions
+from kactors.scenario.manifest_rendering import ChartOptions, is_chart
 
 #: An application may have a HelmRelease for its database, too. More are taken for a root folder.
 _RELEASES_MAX: Final = 4
+#: The built-in kinds that deployers need, or for which a release that lacks them gets placeholders.
+_OF_DEPLOYERS: Final = (
+    "Namespace", "ConfigMap", "Secret", "ServiceAccount",
+    "Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding",
+)  # fmt: skip
 _OF_SIBLINGS: Final = ("application-set-not-expanded", "package-not-read")
 
 
@@ -62,6 +71,7 @@ def read_application(
     selection = _Selection(space, Flux(space), path, [*filter(None, choice.split("/"))], options)
     try:
         rendering = selection.resolved(start(selection.flux) if start else selection.read())
+        selection.report_rest(rendering)
     except OSError as problem:
         raise InvalidScenario(f"{problem.filename or path}: {problem.strerror}") from None
     except UnicodeEncodeError:
@@ -86,9 +96,10 @@ def read_application(
         text = (
             "several charts were installed as one release, so fixes are patches, and the charts "
             f"were not rendered for upgrades: {listed(o.release for o, _ in rendering.charts)}; "
-            "choose one with --release to check it alone"
+            "check each alone, by choosing it with --release or by giving its folder"
         )
-        space.warnings.append(Notice("charts-combined", text))
+        case = "" if any(map(_changes_in_upgrades, rendering.charts)) else "assumed"
+        space.warnings.append(Notice("charts-combined", text, case=case))
     referrers = source_of(space.referrers)
     source = attrs.evolve(
         source,
@@ -127,6 +138,8 @@ class _Selection:
     chosen: list[str] = attrs.field(factory=list)
     followed: list[Manifest] = attrs.field(factory=list)
     has_own_workloads: bool = False
+    #: The folder at the path with its application, if that is its only object.
+    sole: tuple[Path, Manifest] | None = None
 
     def read(self) -> Rendering:
         """Return the objects at the path, in which applications are not yet rendered."""
@@ -250,16 +263,27 @@ class _Selection:
             self.space.warnings += () if source.objects else source.ignored
             self._refuse(self._command(m.origin.file, m.name) for m in self._expanded(below))
         if len(source.objects) == len(own) == len(parents) == 1 and own[0] == parents[0].obj:
-            text = (
-                f"of {path}, only {parents[0]} was checked; give the other objects in a run of "
-                f"their own. {_advice_on_rest(path, parents[0])}"
-            )
-            self.space.warnings.append(
-                Notice("objects-left-out", text, reason="below", names=parents[0])
-            )
+            self.sole = path, parents[0]
             return parents
         self.space.warnings += source.ignored
         return manifests_of(source)
+
+    def report_rest(self, rendering: Rendering) -> None:
+        """Name what else a folder has, if only its one application was read."""
+        if self.sole is None:
+            return
+        folder, application = self.sole
+        files = [shortened(self.space.in_repository(m.origin).file) for m in rendering.manifests]
+        packages = map(shortened, folder_contents(folder, is_package=_is_package).packages)
+        is_all = all(any(file.is_relative_to(package) for file in files) for package in packages)
+        text = (
+            f"of {folder}, only {application} was checked; give the other objects in a run of "
+            f"their own. {_advice_on_rest(folder, application)}"
+        )
+        case = "auxiliary" if is_all else ""
+        self.space.warnings.append(
+            Notice("objects-left-out", text, case=case, reason="below", names=application)
+        )
 
     def resolved(self, rendering: Rendering) -> Rendering:
         """Return a rendering in which the applications are replaced by their objects."""
@@ -298,7 +322,10 @@ class _Selection:
                 if unread := as_field(m.name for m in others if is_application(m.obj)):
                     warning = Notice("application-not-rendered", text, names=unread)
                 else:
-                    warning = Notice("objects-left-out", text, reason="beside", names=parents[0])
+                    case = "auxiliary" if all(map(_is_auxiliary, others)) else ""
+                    warning = Notice(
+                        "objects-left-out", text, case=case, reason="beside", names=parents[0]
+                    )
                 self.space.warnings.append(warning)
             return self.resolved(inner)
         releases = [m for m in applications.values() if m not in parents]
@@ -375,6 +402,23 @@ class _Selection:
         advice = ", with the same --set" if self.given.settings else ""  # they may be passwords
         heading = f"{self.path} has {problem or lack}. Check one of its applications{advice}:"
         raise InvalidScenario("\n  ".join((heading, *sorted(set(commands)))))
+
+
+def _is_package(folder: Path) -> bool:
+    return is_chart(folder) or is_kustomization(folder)
+
+
+def _is_auxiliary(manifest: Manifest) -> bool:
+    """Return whether an object beside an application only sets up its deployment, as a source."""
+    return is_custom(manifest.obj) or manifest.obj["kind"] in _OF_DEPLOYERS
+
+
+def _changes_in_upgrades(chart: RenderedChart) -> bool:
+    """Return whether a chart renders other objects for an upgrade, or fails to."""
+    options, output = chart
+    assert output.chart is not None, "helm has rendered it"
+    upgrade = read_lifecycle(output.chart, options, output, None).upgrades.get(ROLLOUT, ())
+    return Counter(map(repr, upgrade)) != Counter(map(repr, output.objects))
 
 
 def _advice_on_rest(folder: Path, application: Manifest) -> str:

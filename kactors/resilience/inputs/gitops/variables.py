@@ -35,9 +35,12 @@ _WARNINGS: Final = {
         "the text"
     ),
     "function": (
-        "string functions of variables were ignored: {names}; check that the plain values will do"
+        "string functions of variables were ignored: {names}; define a variable with the result "
+        "of each"
     ),
 }
+#: For the other reasons, Flux itself fails or drops a text.
+_CASES: Final = {"no-value": "assumed", "function": "function"}
 _SWITCH: Final = "kustomize.toolkit.fluxcd.io/substitute"
 _NUMERIC_KEY: Final = re.compile(
     r"(^port|Port|[rR]eplicas|Count|^number|^runAs\w+|^fsGroup|^retries|^maxHistory)$"
@@ -134,10 +137,13 @@ class Variables:
         return dict(map_strings(obj, variables._scalar))
 
     def warnings(self) -> Iterator[Notice]:
-        """Yield a warning for each way in which variables did not get their real values."""
+        """Yield a notice for each way in which variables did not get their real values."""
         for reason, names in self.notes.items():
             text = _WARNINGS[reason].replace("{names}", listed(names, 20))
-            yield Notice("variable-not-resolved", text, reason=reason, names=as_field(names))
+            case = _CASES.get(reason, "")
+            yield Notice(
+                "variable-not-resolved", text, case=case, reason=reason, names=as_field(names)
+            )
 
     def _scalar(self, text: str, key: str) -> Any:
         self._has_guessed = False

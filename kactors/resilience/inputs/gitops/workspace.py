@@ -29,6 +29,15 @@ _MONITORS: Final = [
     f"monitoring.coreos.com/v1/{kind}"
     for kind in ("PodMonitor", "PrometheusRule", "ServiceMonitor")
 ]
+#: The fields that say only when, where, by whom and how strictly the same objects are applied.
+#: Plugins, Jsonnet and unknown generators have notices of their own.
+_TUNING: Final = re.compile(
+    r"(^|\.)(dependsOn|suspend|serviceAccountName|kubeConfig|persistentClient|buildMetadata|ignore"
+    r"|waitStrategy|disableWait\w*|disable\w+Validation|skipSchemaValidation|disableTakeOwnership"
+    r"|force|replace|recreate|serverSideApply|skipCRDs|ignoreDifferences|managedNamespaceMetadata"
+    r"|preservedFields|applyNestedSelectors|strategy|devel|digest"
+    r"|plugin|jsonnet|generators\[\]\.\w+)$"
+)
 
 
 def manifests_of(source: Source) -> list[Manifest]:
@@ -126,14 +135,15 @@ class Workspace:
         return Path(mkdtemp(dir=self.scratch)).resolve()
 
     def warn_unread(self, fields: Fields, harmless: str) -> None:
-        """Warn of the fields that were not read, unless their names match a pattern."""
+        """Report the fields that were not read, unless their names match a pattern."""
         if paths := [p for p in fields.unread() if not re.search(rf"(^|\.)({harmless})$", p)]:
-            text = (
-                f"fields of {fields.owner} were ignored: {listed(paths, 20)}; check their effect "
-                "in a real cluster"
-            )
+            case, advice = "tuning", "check their effect in a real cluster"
+            if decisive := listed(path for path in paths if not _TUNING.search(path)):
+                case = ""
+                advice = f"do without {decisive}, or check the objects that the deployer renders"
+            text = f"fields of {fields.owner} were ignored: {listed(paths, 20)}; {advice}"
             self.warnings.append(
-                Notice("ignored-input", text, input=as_field(paths), of=fields.title)
+                Notice("ignored-input", text, case=case, input=as_field(paths), of=fields.title)
             )
 
     def in_repository(self, origin: Origin) -> Origin:
@@ -206,8 +216,8 @@ class Workspace:
             settings.append(key + "=" + re.sub(r"[\\,{]", r"\\\g<0>", text))
             if re.fullmatch(r"(?i)-?\d+|true|false|null", text):
                 message = (
-                    f"the value {key} was not forced to be a string; if its type matters, quote "
-                    "it in a values file"
+                    f"the value {key} was not forced to be a string: move it into a values file, "
+                    "and quote it there"
                 )
                 self.warnings.append(Notice("ignored-input", message, input="forceString", of=key))
         else:
