@@ -241,7 +241,8 @@ def test_each_cause_is_planted():
 @pytest.mark.parametrize("cause", rows_for(READ))
 def test_a_cause_in_the_manifests_is_named_alone(cause):
     harmless = {"web": Impact(event="rollout")}
-    assert causes_in(result_with(*check_of(READ[cause]), harmless)) == [cause]
+    result = result_with(*check_of(READ[cause]), harmless)
+    assert (causes_in(result), result.judgement.exit_status) == ([cause], 1)
 
 
 @pytest.mark.slow
@@ -249,7 +250,8 @@ def test_a_cause_in_the_manifests_is_named_alone(cause):
 @small_cluster()
 def test_a_cause_in_a_run_is_named_alone(cause):
     check, objects = check_of(SIMULATED[cause])
-    assert causes_in(check.run(objects)) == [cause]
+    result = check.run(objects)
+    assert (causes_in(result), result.judgement.exit_status) == ([cause], 1)
 
 
 def outage(event, pods=2, **fields):
@@ -433,7 +435,6 @@ def test_the_excuse_of_a_controller_does_not_cover_a_workload_that_needs_it():
     assert findings == ["web outage dependency", "controller advice too-few-replicas"]
 
 
-@pytest.mark.reports("workload-not-tested")
 def test_unrelated_advice_does_not_hide_why_a_workload_is_down():
     check, objects = check_of(READ["probe-scheme"])
     result = result_with(check, objects, down={"web": "it crashes"})

@@ -211,7 +211,6 @@ def test_a_given_cluster_without_room_for_a_surge_stops_the_rollout():
 
 
 @pytest.mark.slow
-@pytest.mark.reports("single-zone")
 def test_a_given_cluster_with_one_zone_loses_none_and_says_so():
     result = check(Web().objects, dump=dump_of("aa", "2"), events=("zone-loss",))
     assert result.judgement.verdict == "inconclusive"

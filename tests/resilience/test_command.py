@@ -72,7 +72,7 @@ def test_the_written_patches_remove_the_findings_when_kustomize_applies_them():
 
 def test_manifests_come_from_standard_input_and_json_goes_to_standard_output():
     result = kactors("run - --event rollout --json - --strict -j 1", EXAMPLE)
-    assert (result.exit_code, json.loads(result.stdout)["verdict"]) == (3, "inconclusive")
+    assert (result.exit_code, json.loads(result.stdout)["verdict"]) == (0, "held")
 
 
 def test_a_manifest_is_not_read_as_python():

@@ -268,7 +268,6 @@ def test_a_port_with_a_client_is_called_whatever_its_name(add_client):
     assert (len(release.ports), why_not_application(release, release.workload("web"))) == (1, "")
 
 
-@pytest.mark.reports("service-not-called")
 def test_a_metrics_port_beside_a_routed_one_gets_no_calls_and_the_guess_is_printed():
     web = Web()
     web.service["ports"] = [{"name": "http", "port": 8080}, {"name": "metrics", "port": 9090}]

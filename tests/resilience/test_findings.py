@@ -7,6 +7,7 @@ import attrs
 import pytest
 
 from kactors.api.objects import deep_copy
+from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.diagnosis.near_misses import budget_miss, meant_budget, meant_spreading
@@ -83,12 +84,14 @@ def test_a_finding_is_accepted_for_one_workload_and_gets_no_fix():
 @pytest.mark.slow
 @small_cluster()
 def test_strict_mode_allows_accepted_warnings_and_no_stale_acceptance(monkeypatch):
-    check = Check(events=("drain",), strict=True, acceptance=accepting("events-not-selected"))
+    lookup = [Notice("chart-lookup", "the chart looks up a Secret")]
+    acceptance = accepting("chart-lookup")
+    check = Check(events=("drain",), strict=True, ignored=lookup, acceptance=acceptance)
     result = check.run(Web().objects)
     assert (result.judgement.verdict, len(result.judgement.accepted_warnings)) == ("held", 1)
 
     monkeypatch.setattr("kactors.resilience.check.run_trial", lambda *_, **__: result.trial)
-    check = attrs.evolve(check, acceptance=accepting("events-not-selected", "ingress-not-called"))
+    check = attrs.evolve(check, acceptance=accepting("chart-lookup", "ingress-not-called"))
     stale = check.run(Web().objects)
     assert (stale.judgement.verdict, len(stale.judgement.accepted_warnings)) == ("inconclusive", 1)
 

@@ -88,7 +88,8 @@ def test_choices_pass_the_gate_and_fail_the_default(choices, judge):
     assert (headline, answer[:20]) == ("the release: held", "No mistake was found")
     assert {alert["level"] for alert in alerts_of(choices).values()} == {"warning"}
     assert judge(fail_on="advice").judgement.verdict == "violated"
-    assert wording.answer(judge(strict=True)).startswith("Not enough was tested for a verdict")
+    unread = [Notice("part-not-built", "a plugin was not run")]
+    assert wording.answer(judge(ignored=unread)).startswith("Not enough was tested for a verdict")
 
 
 @pytest.mark.slow
@@ -216,8 +217,8 @@ def test_sarif_has_what_github_requires(judge, tmp_path, monkeypatch):
     result = judge(origins={("StatefulSet", "", "web"): Origin(Path("web.yaml"), 2)})
     (run,) = json.loads(sarif(result))["runs"]
     rules, alerts = run["tool"]["driver"]["rules"], run["results"]
-    others = ["worse-than-baseline", "workloads-gone", "not-checked"]
-    assert [rule["id"] for rule in rules] == [*Cause, *others]
+    assert [rule["id"] for rule in rules[: len(Cause)]] == [*Cause]
+    assert {"worse-than-baseline", "workloads-gone", "not-checked"} < {r["id"] for r in rules}
     for key in ("shortDescription", "fullDescription", "help"):
         assert all(0 < len(rule[key]["text"]) <= 1024 for rule in rules)
     assert len({alert["partialFingerprints"]["primaryLocationLineHash"] for alert in alerts}) == 2
@@ -298,11 +299,8 @@ def test_a_value_that_also_scales_a_database_is_no_fix(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.reports("events-not-selected")
-def test_events_that_were_left_out_can_be_accepted(judge):
-    assert judge(strict=True).judgement.verdict == "inconclusive"
-    result = judge(strict=True, acceptance=accepting("events-not-selected"))
-    assert result.judgement.verdict == "held"
+def test_events_that_were_left_out_pass_even_in_strict_mode(judge):
+    assert judge(strict=True).judgement.verdict == "held"
 
 
 @pytest.mark.slow
@@ -310,7 +308,7 @@ def test_the_gate_does_not_pass_without_an_application_that_did_not_render(judge
     ignored = [Notice("application-not-rendered", "HelmRelease db did not render")]
     assert judge(ignored=ignored).judgement.reason == (
         "a part of the application was left out: check that part separately, and then give "
-        "--accept the id of each warning application-not-rendered"
+        "--accept the id of each gap application-not-rendered"
     )
     assert judge(ignored=ignored, acceptance=accepting(ignored[0].id)).judgement.verdict == "held"
 

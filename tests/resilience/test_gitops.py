@@ -126,7 +126,6 @@ def test_a_mistake_in_an_application_is_named(read, document, message):
         "apps/web/app/release.yaml",
     ],
 )
-@pytest.mark.reports("variable-not-resolved")
 def test_a_helm_release_gets_what_the_kustomizations_above_it_add(read, path):
     holders = [{"kind": "ConfigMap", "name": "settings"}, {"kind": "Secret", "name": "settings"}]
     change = [{"op": "add", "path": "/spec/postBuild", "value": {"substituteFrom": holders}}]
@@ -161,7 +160,6 @@ def test_a_helm_release_gets_what_the_kustomizations_above_it_add(read, path):
     assert "got placeholders: DOMAIN" in warnings_of(reading)
 
 
-@pytest.mark.reports("values-encrypted")
 def test_each_rendering_of_a_helm_release_has_its_post_renderers_and_siblings(read):
     release = helm_release(
         targetNamespace="shop", postRenderers=[{"kustomize": {"patches": [THREE]}}], suspend=True,
@@ -205,7 +203,6 @@ def test_a_repository_is_the_same_with_any_protocol():
     assert plain_url("ssh://git@git.invalid:22/Team/config/") == plain_url(URL)
 
 
-@pytest.mark.reports("source-replaced")
 def test_an_overlay_patches_the_charts_of_its_base(read):
     chart = {"name": "web", "version": "1.1.0", "valuesFile": "v.yaml", "valuesInline": {"b": 2}}
     write({"base/kustomization.yaml": {"helmCharts": [chart]}, "base/v.yaml": {"a": 1, "b": 1}})
@@ -268,7 +265,6 @@ def test_an_umbrella_chart_gets_its_dependencies(read, chart_repository, charts,
     assert values_of(read("shop", charts=charts))["replicas"] == 5
 
 
-@pytest.mark.reports("values-not-validated")
 def test_with_a_folder_of_charts_nothing_is_downloaded(read, chart_repository):
     write_chart("app/charts/web")
     write({"app/charts/web/values.schema.json": json.dumps({"$ref": f"{chart_repository}/absent"})})
@@ -598,8 +594,7 @@ def test_each_transformer_in_a_file_finds_its_patch(read):
     assert named(read("web"), "Deployment")["spec"]["replicas"] == 3
 
 
-@pytest.mark.reports("application-set-not-expanded")
-def test_a_generator_without_applications_is_a_warning(read):
+def test_a_generator_without_applications_is_reported(read):
     write({"set.yaml": resource("ApplicationSet", generators=[git_files("absent/*.json")])})
     assert "generator 1 of ApplicationSet web yields nothing" in warnings_of(read("set.yaml"))
 
@@ -614,8 +609,7 @@ def test_an_expression_that_is_no_variable_is_a_warning(text, is_noted):
     assert list(variables.notes.values()) == [["ConfigMap web"]] * is_noted
 
 
-@pytest.mark.reports("files-not-read")
-def test_a_file_that_flux_cannot_decode_is_a_warning(read):
+def test_a_file_that_flux_cannot_decode_is_reported(read):
     write({"ks.yaml": flux_kustomization("web", "web"), "web/all.yaml": Web().objects})
     write({"web/values.yaml": {"a": 1}, "web/data.json": "{}"})
     assert warnings_of(read("ks.yaml")).endswith(

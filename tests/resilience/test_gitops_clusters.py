@@ -72,7 +72,6 @@ FLEET = cluster("prod") | {
 
 
 @pytest.mark.slow
-@pytest.mark.reports("ambiguous-source")
 def test_each_cluster_has_the_settings_that_its_own_overlay_builds(read):
     write(FLEET | cluster("dev"))
     for name, replicas in (("dev", 3), ("prod", 5)):
@@ -176,7 +175,6 @@ def test_a_flux_instance_joins_the_folders_of_its_cluster(read):
     assert values_of(read("apps")) == {"replicas": 5}
 
 
-@pytest.mark.reports("cluster-not-found")
 def test_an_application_that_no_cluster_deploys_is_a_warning(read):
     write(FLEET | {"retired/web.yaml": helm_release()})
     assert "no cluster deploys all of it (see clusters/prod)" in warnings_of(read("retired"))
@@ -312,8 +310,7 @@ def test_what_a_crd_refuses_is_an_error(read, documents, message):
         read("app.yaml")
 
 
-@pytest.mark.reports("crd-not-satisfied")
-def test_a_missing_field_is_a_warning_and_a_placeholder_no_fault(read):
+def test_a_missing_field_is_reported_and_a_placeholder_no_fault(read):
     release = helm_release(timeout="${TIMEOUT}")
     del release["spec"]["interval"]
     write({"web.yaml": release})

@@ -59,7 +59,6 @@ def test_the_folder_of_a_cluster_sets_the_variables_in_paths(read):
         assert (values_of(reading), warnings_of(reading)) == ({"replicas": 5}, "")
 
 
-@pytest.mark.reports("source-not-found")
 def test_a_missing_source_is_a_warning_and_a_misspelt_one_an_error(read):
     release = helm_release()
     release["spec"]["chart"]["spec"]["sourceRef"]["name"] = "stablee"
@@ -81,7 +80,6 @@ def test_only_optional_values_may_miss_their_hash_suffix(read):
     assert "values, which the repository lacks" in warnings_of(read("web.yaml"))
 
 
-@pytest.mark.reports("values-not-read")
 def test_a_secret_of_an_operator_is_not_taken_for_a_misspelt_one(read):
     write({"web.yaml": helm_release(valuesFrom=[{"kind": "Secret", "name": "values-1"}])})
     write({"all.yaml": [resource("SealedSecret", "values-1"), resource("Secret", "values-2")]})

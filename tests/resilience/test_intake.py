@@ -57,9 +57,9 @@ def test_versions_that_the_cluster_lacks_are_refused_and_tested_in_their_present
 
 @pytest.mark.parametrize(
     ("minor", "count"),
-    [pytest.param(29, 1, marks=pytest.mark.reports("field-of-later-release")), (30, 0)],
+    [(29, 1), (30, 0)],
 )
-def test_a_field_that_the_cluster_would_drop_is_a_warning(minor, count):
+def test_a_field_that_the_cluster_would_drop_is_reported(minor, count):
     web = Web()
     web.container["lifecycle"] = {"preStop": {"sleep": {"seconds": 5}}}
     warnings = take_in(deep_copy(web.objects), namespace="default", minor=minor).warnings
@@ -100,7 +100,6 @@ def test_a_chart_is_tested_without_its_invalid_ingress():
     assert intake.given[-1]["kind"] == "Ingress"
 
 
-@pytest.mark.reports("invalid-hook")
 def test_neither_defaults_nor_an_invalid_hook_of_the_deletion_fail_the_installation():
     web = Web()
     web.autoscale(2)

@@ -174,7 +174,6 @@ def test_a_password_is_not_shown_as_the_port_of_an_address(value, named):
     assert "54321" not in str(reports(result))
 
 
-@pytest.mark.reports("chart-not-installed")
 def test_an_invalid_object_does_not_quote_the_secret_beside_it():
     web = Web()
     web.container["imagePullPolicy"] = IN_SECRET

@@ -233,7 +233,6 @@ def test_the_row_of_a_removed_application_names_its_data():
 
 
 @pytest.mark.slow
-@pytest.mark.reports("application-removed")
 def test_an_application_that_is_switched_off_is_removed_although_its_files_stay():
     write_clusters()
     replace("base/kustomization.yaml", "- b/all.yaml\n", "")
@@ -1031,7 +1030,6 @@ def test_the_data_of_a_renamed_kustomization_is_pointed_out(objects, count):
 
 
 @pytest.mark.slow
-@pytest.mark.reports("dependency-cycle")
 def test_a_new_cycle_of_dependencies_fails():
     def deployers(**needs):
         return [

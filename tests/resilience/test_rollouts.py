@@ -50,7 +50,6 @@ def redirected(release, fields):
     return release.custom.redirected(patch_of(release.workloads[0].manifest, fields))
 
 
-@pytest.mark.reports("rollout-as-deployment")
 @pytest.mark.parametrize(
     ("strategy", "limits"),
     [

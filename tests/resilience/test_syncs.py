@@ -100,7 +100,6 @@ def test_a_hook_is_replaced_by_default_or_if_its_name_is_generated(tmp_path):
     assert "generateName" not in manifests(path)[0]["metadata"]
 
 
-@pytest.mark.reports("ignored-input")
 def test_annotations_choose_argo_cd_for_manifests_and_are_a_warning_in_a_chart():
     objects = [argo(plain("Secret", "a"), hook="SyncFail")]
     assert deployer_of(objects, Deployer.HELM, is_chart=False) is Deployer.ARGO_CD
@@ -320,7 +319,6 @@ def test_flux_tells_apart_two_protocols_of_a_port_in_plain_manifests():
 
 
 @pytest.mark.slow
-@pytest.mark.reports("upgrade-not-tested")
 def test_a_claim_in_an_early_wave_is_only_advice_even_if_a_later_object_is_named_like_its_class():
     web = Web()
     web.mount("ReadWriteOnce")
@@ -329,7 +327,7 @@ def test_a_claim_in_an_early_wave_is_only_advice_even_if_a_later_object_is_named
     web.objects.append(plain("ConfigMap", "web"))
     result = check(web, "helm-upgrade", old=web)
     assert found(result) == [("advice", "never-ready", "install")]
-    assert "the old release may not install" in result.warnings[0]
+    assert "the old release may not install" in result.warnings[-1]
 
 
 @pytest.mark.slow

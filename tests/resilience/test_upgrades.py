@@ -278,7 +278,6 @@ def test_a_job_at_which_the_installation_fails_is_a_warning():
     assert "Job migrate: it has failed" in "".join(untested_parts(trial, [], Check().events))
 
 
-@pytest.mark.reports("containers-simulated")
 def test_a_simulated_init_container_among_real_programs_is_a_warning():
     web = Web()
     web.pod["initContainers"] = [{"name": "wait", "image": "wait:1"}]
@@ -626,7 +625,6 @@ def test_a_renamed_stateful_set_loses_its_disks():
 
 
 @pytest.mark.slow
-@pytest.mark.reports("removed-by-upgrade")
 def test_an_upgrade_without_a_common_workload_is_inconclusive():
     result = check(Web("site"), "helm-upgrade", old=Web())
     assert result.judgement.verdict == "inconclusive"

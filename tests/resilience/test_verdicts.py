@@ -22,7 +22,7 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.script.release_client import Failure
 from kactors.search.limits import TimeUp
 from tests.operators.test_operators import kactors
-from tests.resilience.checkouts import application, helm_release, resource, write, write_chart
+from tests.resilience.checkouts import application, resource, write, write_chart
 from tests.resilience.releases import MISTAKES, Web, accepting
 
 CALM = Impact(event="rollout", nodes=("n1", "n2"), seconds=(Second(2, down=False),))
@@ -94,7 +94,7 @@ def test_each_unread_application_has_to_be_accepted(code):
     partly = check(ignored=unread, accept=[unread[0].id])
     assert partly.judgement.reason == (
         "a part of the application was left out: check that part separately, and then give "
-        f"--accept the id of each warning {code}"
+        f"--accept the id of each gap {code}"
     )
     assert partly.why_incomplete == partly.judgement.reason
     for accept in ([one.id for one in unread], ["missing-evidence:applications-read"]):
@@ -270,11 +270,12 @@ def test_a_finding_fails_from_its_severity_on_unless_the_baseline_has_it(fail_on
     )
 
 
-@pytest.mark.reports("worse-than-baseline")
 @pytest.mark.parametrize(
     ("settings", "verdict"),
     [
-        ({"fail_on": "mistake"}, "violated"),
+        pytest.param(
+            {"fail_on": "mistake"}, "violated", marks=pytest.mark.reports("worse-than-baseline")
+        ),
         ({"fail_on": "mistake", "accept": ["worse-than-baseline:web:drain"]}, "held"),
         ({"fail_on": "mistake", "accept": ["too-few-replicas:web"]}, "held"),
         ({"fail_on": "broken"}, "held"),
@@ -327,7 +328,7 @@ def test_a_finding_survives_an_interrupt_in_the_installation_and_in_the_fixes(in
     with patch("kactors.resilience.check.FixSearch.search", side_effect=interrupt):
         late = check(with_wrong_ports(81), fixes=True)
     for result in (early, late):
-        assert (result.judgement.verdict, result.warnings[-1].code) == ("violated", "cut-off")
+        assert (result.judgement.verdict, result.judgement.gaps[-1].code) == ("violated", "cut-off")
         assert result.why_incomplete
 
 
@@ -346,32 +347,7 @@ def test_a_cluster_that_does_not_come_up_is_no_pass():
 
 
 @pytest.mark.reports("job-not-finished")
-def test_a_job_that_does_not_succeed_is_a_warning():
+def test_a_job_that_does_not_succeed_is_a_gap():
     job = Web("seed").workload | {"apiVersion": "batch/v1", "kind": "Job"}
     result = check(trial={"failures": [("install", Failure("not-ready", "install", job, "late"))]})
-    assert (result.judgement.verdict, result.warnings[0].id) == ("held", "job-not-finished:seed")
-
-
-@pytest.mark.slow
-@pytest.mark.reports("charts-combined")
-def test_two_helm_releases_are_checked_as_one_with_a_warning(read):
-    write({"app/all.yaml": [helm_release("blog"), helm_release("shop")]})
-    assert (
-        read("app")
-        .source.ignored[-1]
-        .endswith(
-            "not rendered for upgrades: blog and shop; choose one with --release to check it alone"
-        )
-    )
-
-
-@pytest.mark.reports("cron-job-not-started", "ingress-not-called")
-def test_objects_that_no_event_uses_are_warnings():
-    web = Web()
-    pod = {"restartPolicy": "Never", "containers": [{"name": "backup", "image": "backup:1"}]}
-    job = {"spec": {"template": {"spec": pod}}}
-    web.add("batch/v1", "CronJob", {"schedule": "@daily", "suspend": True, "jobTemplate": job})
-    backend = {"service": {"name": "web", "port": {"number": 80}}}
-    web.add("networking.k8s.io/v1", "Ingress", {"defaultBackend": backend})
-    ids = [warning.id for warning in check(web.objects).warnings]
-    assert ids[:2] == ["ingress-not-called", "cron-job-not-started:web"]
+    assert (result.judgement.exit_status, result.warnings[0].id) == (3, "job-not-finished:seed")

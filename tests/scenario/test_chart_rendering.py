@@ -2,16 +2,17 @@
 
 import errno
 import os
-import shutil
 import socket
 import sys
 import tarfile
 
 import pytest
+from click.testing import CliRunner
 
 from kactors.actors import World
 from kactors.api.objects import put
 from kactors.api.registry import REGISTRY
+from kactors.cli.main import main
 from kactors.operators.inputs.manifests import Repository, read_manifests
 from kactors.resilience.inputs.lifecycle import read_lifecycle
 from kactors.scenario import manifests
@@ -79,7 +80,6 @@ def test_lookup_finds_stored_objects_also_in_tpl_in_pipes_and_in_other_versions(
 
 @pytest.mark.slow
 @needs_helm
-@pytest.mark.reports("chart-lookup")
 def test_an_installation_always_finds_the_same_objects_of_any_cluster(tmp_path):
     template = answers(
         '(lookup "v1" "Namespace" "" "kube-system").metadata.uid',
@@ -182,12 +182,7 @@ metadata: {name: owned, ownerReferences: [{uid: {{ .metadata.uid }} }]}
 @pytest.mark.parametrize(
     ("condition", "name", "is_excused"),
     [
-        pytest.param(
-            'lookup "v1" "Namespace" "" "kube-system"',
-            "licence",
-            True,
-            marks=pytest.mark.reports("empty-lookup"),
-        ),
+        ('lookup "v1" "Namespace" "" "kube-system"', "licence", True),
         (".Release.IsUpgrade", "existing", True),
         (".Release.IsUpgrade", "misspelt", False),
     ],
@@ -262,16 +257,12 @@ def test_argo_cd_renders_without_a_cluster_and_flux_like_helm(tmp_path, deployer
 
 
 @needs_helm
-@pytest.mark.reports("helm-too-old")
-def test_a_helm_without_dry_runs_on_a_server_gives_a_warning(tmp_path, monkeypatch):
-    script = f"""case $* in
-version*) echo v3.9.4;; *=server*) exit 1;;
-*) for word; do shift; [ "$word" = --validate ] || set -- "$@" "$word"; done
-exec '{shutil.which("helm")}' "$@";; esac"""
-    fake_helm(tmp_path / "bin", monkeypatch, script)
-    source, lifecycle = rendered(chart_of(tmp_path / "chart", answers(".Release.Revision")))
-    assert "older than 3.13" in source.ignored[0]
-    assert answers_in(lifecycle.upgrades["rollout"]) == ["2"]
+def test_a_helm_without_dry_runs_on_a_server_is_refused(tmp_path, monkeypatch):
+    fake_helm(tmp_path / "bin", monkeypatch, "echo v3.12.3")
+    chart = chart_of(tmp_path / "chart", answers(".Release.Revision"))
+    result = CliRunner().invoke(main, ["run", str(chart)])
+    assert result.exit_code == 2
+    assert "needs Helm 3.13 or later" in result.output
 
 
 @needs_helm
@@ -347,7 +338,6 @@ def test_an_interrupt_ends_the_client(tmp_path):
 
 @pytest.mark.slow
 @needs_helm
-@pytest.mark.reports("upgrade-not-rendered")
 def test_an_upgrade_with_invalid_metadata_is_rendered_with_lookups_and_a_warning(tmp_path):
     invalid = "apiVersion: v1\nkind: Secret\nmetadata: {name: a, namespace: 12}"
     template = answers(

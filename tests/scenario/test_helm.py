@@ -126,7 +126,6 @@ def test_a_hook_that_needs_an_ordinary_object_keeps_the_release_from_coming_up()
 
 @pytest.mark.slow
 @needs_helm
-@pytest.mark.reports("unrepeatable-chart")
 def test_a_scenario_sets_values_and_warns_of_a_chart_that_renders_differently_each_time(tmp_path):
     template = CONFIG_MAP % "{{ .Values.word }}" + "data: {key: {{ randAlpha 9 }} }"
     write(tmp_path / "chart", CHART | {"templates/a.yaml": template})

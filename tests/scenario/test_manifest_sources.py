@@ -101,7 +101,6 @@ def test_values_without_a_chart_are_refused(tmp_path):
         manifests(write(tmp_path, {"a.yaml": CONFIG_MAP % "a"}), values="values.yaml")
 
 
-@pytest.mark.reports("package-not-read")
 def test_the_other_contents_of_a_folder_are_reported(chart, tmp_path):
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "b"}}
     files = {"a.yml": CONFIG_MAP % "a", "sub/b.JSON": json.dumps(secret), "ci.yaml": "jobs: {}"}

@@ -81,6 +81,9 @@ def _is_diagnosed(
         case "objects-left-out", {"reason": "duplicate" | "old-version", "names": names}:
             titles = " ".join(title_of(obj) for obj, _ in parts(Cause.REFUSED))
             return set(names.split()) <= set(titles.split())
+        case "job-not-finished", {"name": name}:
+            jobs = {f"Job {name}", f"CronJob {name}"}
+            return any(one.is_mistake and title_of(one.subject) in jobs for one in findings)
         case "removed-by-upgrade", {"names": address}:
             return any(
                 address.startswith(f"{name_of(service)}.{namespace_of(service)} {port} ")

@@ -20,7 +20,10 @@ def untested_parts(
     """Yield a notice for each part of the release that the events did not test."""
     installation = trial.installation
     release = installation.release
-    yield from trial.warnings
+    for notice in trial.warnings:
+        # Simulated containers read no data, so an empty volume does as well as a restored one.
+        is_harmless = notice.fields.get("input") == "dataSource" and not installation.images
+        yield notice.in_case("tuning") if is_harmless else notice
     yield from trial.doubts  # failures of Helm that the simulation may have caused
     for _, failure in trial.failures:
         if (failure.reason, failure.obj["kind"]) == ("not-ready", "Job"):

@@ -150,9 +150,10 @@ class Outcome:
         # The row of an application shows its findings, so they count as failures of runs.
         notices = [notice for entry in self.entries for notice in entry.notices]
         findings = [notice for notice in notices if notice.kind == "finding"]
-        findings += (_of(name, one) for name in reports for one in reports[name].findings)
+        for name, own in reports.items():
+            findings += (_of(name, one) for one in own.findings if one not in own.remarked_findings)
         warnings = [*self.warnings, *(notice for notice in notices if notice.kind != "finding")]
-        warnings += (_of(name, one) for name in reports for one in reports[name].warnings)
+        warnings += (_of(name, one) for name in reports for one in reports[name].remarks)
         return judge(
             Coverage(evidence=evidence),
             findings=findings,

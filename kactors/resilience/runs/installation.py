@@ -116,7 +116,7 @@ class Installation:
         objects = [obj for obj in objects if not (is_stand_in(obj) and identity_of(obj) in real)]
         if self.uses_helm:
             objects = [obj if is_stand_in(obj) else in_release(obj) for obj in objects]
-        objects += self.first_jobs
+        objects += [job for _, job in self.first_jobs]
         # Applied with the rest, a webhook could refuse the objects that its own pods need.
         webhooks = [
             obj for obj in objects if SIMULATED_WEBHOOKS in annotations_of(obj) and stays(obj)
@@ -144,10 +144,10 @@ class Installation:
         )
 
     @cached_property
-    def first_jobs(self) -> list[Object]:
-        """A Job for each simulated CronJob, which does not run on its schedule."""
+    def first_jobs(self) -> list[tuple[str, Object]]:
+        """The name of each simulated CronJob, and the one Job that stands for its schedule."""
         return [
-            _first_job(self._as_simulated(job))
+            (name_of(job.manifest), _first_job(self._as_simulated(job)))
             for job in self.release.jobs
             if job.kind == "CronJob" and self.is_simulated(job)
             if not job.manifest["spec"].get("suspend")

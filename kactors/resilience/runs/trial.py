@@ -337,16 +337,16 @@ def _unfinished_cron_jobs(
 ) -> Iterator[Notice]:
     """Yield a notice for each CronJob whose first Job has not succeeded."""
     records = environment.records
-    for job in installation.first_jobs:
+    for cron_job, job in installation.first_jobs:
         namespace, name = namespace_of(job), name_of(job)
         pod = _last_pod(records, job)
         if not pod or field(pod, "status", "phase") != "Succeeded":
             reason = reason_of(records, pod) if pod else refusal_text(records, namespace, name)
             text = (
-                f"the Job {name}, which was started from its CronJob, did not succeed: "
+                f"the first Job of the CronJob {cron_job} did not succeed: "
                 f"{reason or 'it got no pod'}; correct the CronJob, or supply what it waits for"
             )
-            yield Notice("job-not-finished", text, name=name)
+            yield Notice("job-not-finished", text, name=cron_job)
 
 
 def _names_in(environment: RunEnvironment) -> list[str]:

@@ -30,13 +30,14 @@ _MONITORS: Final = [
     for kind in ("PodMonitor", "PrometheusRule", "ServiceMonitor")
 ]
 #: The fields that say only when, where, by whom and how strictly the same objects are applied.
-#: Plugins, Jsonnet and unknown generators have notices of their own.
+#: Argo CD itself ignores ``values`` beside ``valuesObject``. Plugins, Jsonnet and unknown
+#: generators have notices of their own.
 _TUNING: Final = re.compile(
     r"(^|\.)(dependsOn|suspend|serviceAccountName|kubeConfig|persistentClient|buildMetadata|ignore"
     r"|waitStrategy|disableWait\w*|disable\w+Validation|skipSchemaValidation|disableTakeOwnership"
     r"|force|replace|recreate|serverSideApply|skipCRDs|ignoreDifferences|managedNamespaceMetadata"
     r"|preservedFields|applyNestedSelectors|strategy|devel|digest"
-    r"|plugin|jsonnet|generators\[\]\.\w+)$"
+    r"|helm\.values|plugin|jsonnet|generators\[\]\.\w+)$"
 )
 
 
