@@ -41,6 +41,14 @@ CERTAIN = [
     "mysqladmin ping -uroot -p{}",
     "mongosh -u root -p {} --eval 1",
     "sqlcmd -U sa -P {}",
+    "htpasswd -b -c /etc/users admin {} && nginx",
+    "htpasswd -nbBC 10 admin {} > users",
+    "['htpasswd', '-bn', 'admin', '{}']",
+    "rabbitmqctl add_user shop {}",
+    "rabbitmqctl -n mq change_password 'shop' '{}'",
+    "etcdctl user add root:{}",
+    "echo 'shop:{}' | chpasswd",
+    "mc alias set store http://minio:9000 admin {}",
     "curl -fsu admin:{} http://web",
     "curl --user 'admin:{}' http://web",
     "Authorization: Bearer {}",
@@ -63,10 +71,12 @@ CERTAIN = [
 ]
 LIKELY = ["X-Api-Key: {}", "password: {}", "app --token {}", "AUTH shop {}", "/a?access_token={}"]
 LIKELY += ["nats://{}@nats", "SECRET_KEY_BASE={}", "MASTER_KEY={}", '"auth" "{}"']
+LIKELY += ["machine db login shop password {}", "password:{}"]
 ORDINARY = [
     "mkdir -p data && ls -a shop",
     "redis-cli ping && ls -a shop",
     "mysql -p shop",
+    "htpasswd -c users admin && nginx; rabbitmqctl list_users shop; etcdctl member add m4",
     "psql --no-password shop",
     "pytest tests/mongo/test_shop.py -p plugin",
     """kubectl patch statefulset mongo -p '[{"op": "remove"}]'""",

@@ -2,7 +2,9 @@
 
 import os
 import sys
+from linecache import getline
 from typing import Any, Final
+from warnings import WarningMessage
 
 import pytest
 
@@ -29,6 +31,18 @@ class RedactedReports:
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         """Replace the secrets in the error of a file that cannot be imported."""
         self._redact(report)
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_warning_recorded(self, warning_message: WarningMessage) -> None:
+        """Replace the secrets in a Python warning, which the summary of the session quotes."""
+        if _RUNTIME not in sys.modules:
+            return
+        KNOWN.add_variables(os.environ)
+        text = str(warning_message.message)
+        if (shown := redact(text)) != text:
+            warning_message.message = shown
+        source = getline(warning_message.filename, warning_message.lineno)
+        warning_message.line = redact(warning_message.line or source)
 
     def _redact(self, report: pytest.TestReport | pytest.CollectReport) -> None:
         names = [name for name in _SHOWN if getattr(report, name, None)]

@@ -78,7 +78,7 @@ while True:
     peer.send(b"OK")
 """
 PYTEST_FILE = f"""
-import os, socket, urllib.parse
+import os, socket, urllib.parse, warnings
 import pytest
 from kactors.testing import sweep
 
@@ -105,6 +105,7 @@ def check(_):
     assert not BUG, urllib.parse.quote(os.environ["SHOP_API_TOKEN"])
 
 def test_sweep():
+    warnings.warn("amqp://shop:{planted("url")}@mq is slow")
     sweep(start, workload, check)
 
 def test_simulated():

@@ -37,6 +37,12 @@ _QUOTED: Final = (
 _VALUE: Final = rf"(?:(?<={WORD_BREAK})([^{WORD_BREAK}]+)|{_QUOTED}|{_BARE})"
 #: The arguments of a program up to one of its options.
 _ARGUMENTS: Final = r"\b(?![/.])(?:(?!&&|\|\||[;|] ).|\n\s*- ){1,400}?(?<![\w-])"
+#: A word of a command that is no option.
+_OPERAND: Final = rf"(?:{_QUOTE})?(?!-)[^\s\"',{WORD_BREAK}]{{1,200}}+(?:{_QUOTE}(?=[ \t]))?"
+_FLAG_START: Final = rf"(?:{_QUOTE})?-[A-Za-z]*"
+_FLAGS: Final = rf"{_FLAG_START}{_GAP}(?:(?:{_QUOTE})?\d+{_GAP})?"
+#: With -b it takes a file, a user and a password, and with -n no file.
+_HTPASSWD: Final = rf"\bhtpasswd{_GAP}(?=(?:{_FLAGS})*?{_FLAG_START}b)"
 #: The beginning of an option that may have a value.
 _DASHES: Final = r"(?<![\w.-])--?+(?!no-)"
 _REDIS_CLIENT: Final = r"\b(?:redis|valkey|keydb)-(?:cli|benchmark)"
@@ -134,6 +140,24 @@ _RULES: Final = (
         rf"\b(?:curl|etcdctl){_ARGUMENTS}(?:-[a-zA-Z]*[uU]|--(?:proxy-)?user)(?:=|{_GAP})?"
         rf"(?:{_QUOTE})?[\w.@$-]*:{_BARE}",
     ),
+    # The commands that take a password by its position.
+    _Rule(
+        "htpasswd",
+        rf"{_HTPASSWD}(?:(?=(?:{_FLAGS})*?{_FLAG_START}n)(?:{_FLAGS})++"
+        rf"|(?:{_FLAGS})++{_OPERAND}{_GAP}){_OPERAND}{_GAP}{_VALUE}",
+    ),
+    _Rule(
+        "rabbitmqctl",
+        rf"\brabbitmqctl{_ARGUMENTS}(?:add_user|change_password|authenticate_user)"
+        rf"{_GAP}{_OPERAND}{_GAP}{_VALUE}",
+    ),
+    _Rule("etcdctl", rf"\betcdctl{_ARGUMENTS}add{_GAP}(?:{_QUOTE})?[\w.@-]+:{_BARE}"),
+    _Rule("chpasswd", rf"\w:{_BARE}(?:{_QUOTE})?[ \t]*\|[ \t]*(?:sudo )?chpasswd"),
+    _Rule(
+        "alias",  # MinIO's client
+        rf"\bmc{_ARGUMENTS}alias{_GAP}(?:{_QUOTE})?set(?:{_GAP}{_OPERAND}){{3}}{_GAP}{_VALUE}",
+    ),
+    _Rule("password", rf"(?i:\bpassword)(?::|[ \t]+){_BARE}", is_certain=False),
     # Logins, as logs and error messages quote them.
     _Rule(
         "authorization",
