@@ -1,4 +1,4 @@
-"""The findings and the warnings that several parts of a benchmark share."""
+"""The findings, gaps and warnings that several parts of a benchmark share."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -28,8 +28,13 @@ _REMEDIES: Final = {
 
 
 def omission(topic: str, text: str) -> Notice:
-    """Return the warning that an option, a setting or a field has no effect."""
+    """Return the gap that an option, a setting or a field has no effect."""
     return Notice("input-without-effect", text, topic=topic)
+
+
+def needless(topic: str, text: str) -> Notice:
+    """Return the warning about input without an effect, without which the figures are right."""
+    return omission(topic, text).in_case("needless")
 
 
 def assumption(topic: str, text: str) -> Notice:
@@ -38,17 +43,27 @@ def assumption(topic: str, text: str) -> Notice:
 
 
 def unmeasured(topic: str, text: str) -> Notice:
-    """Return the warning that something was not measured, checked or compared."""
+    """Return the gap that a figure, a threshold or a comparison that was asked for is missing."""
     return Notice("not-measured", text, topic=topic)
 
 
-def doubt(topic: str, text: str) -> Notice:
-    """Return the warning about something that distorts the figures."""
+def unmeasured_extra(topic: str, text: str) -> Notice:
+    """Return the warning that a further figure or check is missing."""
+    return unmeasured(topic, text).in_case("unasked")
+
+
+def distortion(topic: str, text: str) -> Notice:
+    """Return the gap that the figures are known to be off."""
     return Notice("figures-distorted", text, topic=topic)
 
 
+def doubt(topic: str, text: str) -> Notice:
+    """Return the warning about something to allow for when the figures are read."""
+    return distortion(topic, text).in_case("slight")
+
+
 def named(name: str, notice: Notice) -> Notice:
-    """Return a finding or a warning as one of a workload or a policy."""
+    """Return a notice as one of a workload or a policy."""
     return notice.within(name=name).reworded(f"{name}: {notice}")
 
 

@@ -363,7 +363,7 @@ def scheduler(
       0  all workloads were measured, and their results are valid
       1  a check of the results failed
       2  usage error, or an invalid file
-      3  inconclusive: Ctrl-C or --max-time ended the measurement, or no pod was scheduled
+      3  inconclusive: the measurement was ended early, or something was not measured as asked
     """
     replays = bool(values["traces"]) or values["generate"] is not None
     if not replays and not is_given("meter") and given_options(_OF_LIVE):

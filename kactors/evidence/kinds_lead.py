@@ -1,6 +1,18 @@
 """A part of the table of kinds."""
 
 ROWS = {
+    "change-not-judged/drawn": "warning",
+    "check-incomplete/accepted": "warning",
+    "figures-distorted/slight": "warning",
+    "files-not-read/unrelated": "warning",
+    "input-without-effect/needless": "warning",
+    "objects-left-out/auxiliary": "warning",
+    "record-skipped/slight": "warning",
+    "repeated-error/unanswered": "gap",
+    "setup-changed/bypass": "gap",
+    "setup-changed/supplement": "warning",
+    "workload-not-tested/accepted": "warning",
+    "workload-not-tested/drawn": "warning",
     "call-not-answered": "gap",
     "change-not-judged": "gap",
     "controller-failure": "finding",

@@ -257,7 +257,7 @@ class _Campaign:
         skipped = list(ledger.skipped)
         if unreached:
             text = f"no time was left for these workloads: {', '.join(unreached)}; raise --max-time"
-            skipped.append(Notice("runs-left", text))
+            skipped.append(Notice("runs-left", text, case="limit"))
         workload_names = [prepared.workload.scenario.name for prepared in faults.prepared]
         return Perturbation(
             component=faults.stages.name,
@@ -285,7 +285,7 @@ class _Campaign:
         """
         faults, ledger = self.faults, self.faults.ledger
         coverage = ledger.coverage or Coverage(runs=0)
-        # The campaign has made up the plans, so a single fault without effect is no warning.
+        # The campaign has made up the plans, so a single fault without effect is no gap.
         untested = {
             key: text for key, text in coverage.untested.items() if not key.startswith("fault ")
         }
@@ -294,7 +294,9 @@ class _Campaign:
                 f"{title} was not tested: {why}; if it should act there, check what it watches; "
                 "otherwise no action is needed"
             )
-            untested[title] = Notice("workload-not-tested", text, workload=title, reason="idle")
+            untested[title] = Notice(
+                "workload-not-tested", text, case="drawn", workload=title, reason="idle"
+            )
         changes = self.specs.effective  # the number of changes of specs that have had an effect
         runs = coverage.runs + changes
         idle = self._why_idle()

@@ -126,30 +126,31 @@ def run_campaign(
             )
     on_searched()
     names = samples.names if samples else []
+    unmatched = [text for text in target.workload if not any(text in name for name in names)]
     # Only a campaign that gets to its end comes across all names.
-    wanted = target.workload if result.is_exhaustive and not runner.out_of_time else ()
-    matches = {text: any(text in name for name in names) for text in wanted}
-    if matches and not (any(matches.values()) or result.found):
+    knows_all = result.is_exhaustive and not runner.out_of_time
+    if knows_all and unmatched and len(unmatched) == len(target.workload) and not result.found:
         more = ", ..." if len(names) > _NAMED_MAX else ""
         raise UnknownWorkload(f"--workload matches none of {', '.join(names[:_NAMED_MAX])}{more}")
     left_out = samples.installation.left_out if samples else ()
-    unmatched = [
-        Notice(
-            "no-such-workload",
-            f"--workload {quote(text)} matches no workload: correct it, or leave it out to test "
-            f"all. The workloads are {listed(names, most=8)}",
-            value=text,
-        )
-        for text in wanted
-        if not matches[text]
-    ]
+    gaps = [_unmatched(text, names, knows_all=knows_all) for text in unmatched]
     return SavedCampaign(
         result,
         next(iter(files)),
         tuple(map(saver.save, result.found)),
         folder.write_text(_STAND_INS, result.stand_ins) if result.stand_ins else None,
-        (*left_out, *unmatched),
+        (*left_out, *gaps),
     )
+
+
+def _unmatched(value: str, names: Sequence[str], *, knows_all: bool) -> Notice:
+    """Return the gap that a value of ``--workload`` has selected nothing."""
+    if knows_all:
+        rest = ": correct it, or leave it out to test all. The workloads are"
+    else:
+        rest = " so far: correct it, or raise --max-time or --runs. Those so far are"
+    text = f"--workload {quote(value)} matches no workload{rest} {listed(names, most=8)}"
+    return Notice("no-such-workload", text, value=value)
 
 
 def _samples_of(target: Target) -> Samples:

@@ -6,7 +6,7 @@ from pathlib import Path
 from kactors.errors import KactorsError
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.config_documents import NONE_FOUND, configuration_in
-from kactors.scheduler.config_warnings import configuration_warnings
+from kactors.scheduler.config_warnings import as_kube_scheduler_runs, configuration_warnings
 from kactors.wire.documents import MalformedDocument, read_documents
 
 
@@ -28,7 +28,7 @@ def read_config(
         found = configuration_in(document.value for document in read_documents(file.read_bytes()))
         if found is None:
             raise BadConfig(NONE_FOUND)
-        config = SchedulerConfig.from_object(found)
+        config = as_kube_scheduler_runs(found)
     except MalformedDocument as problem:
         raise BadConfig(f"{file}:{problem.line}: {problem.problem}") from problem
     except KactorsError as problem:

@@ -93,7 +93,7 @@ def test_the_algorithm_alone_is_never_put_beside_upstreams_threshold(tmp_path: P
 
     result = run("--config", config, f"--json={data}", f"--report={page}")
 
-    assert result.exit_code == 0, result.output
+    assert result.exit_code == 3, result.output
     assert "the threshold was not checked" in result.stderr
     assert "987654" not in (result.output + data.read_text() + page.read_text()).replace(",", "")
 

@@ -134,7 +134,7 @@ def test_a_baseline_without_an_overview_opens_and_a_makespan_without_pods_is_not
 
     result = run(*ON_NODES, "--until=500ms", "--baseline=old.json")
 
-    assert result.exit_code == 0, result.output
+    assert result.exit_code == 3, result.output
     assert "old.json does not record these, so they may differ: --until" in result.stderr
     assert "the makespan is not compared" in result.stderr
     assert "earlier: mean waiting time" in result.stdout

@@ -175,10 +175,11 @@ def test_end_to_end_a_pod_group_is_refused_with_a_remedy(config):
         ),
     ],
 )
-def test_a_part_without_effect_gets_a_warning(config, step, workload, warning):
+def test_a_part_without_effect_is_named(config, step, workload, warning):
     result = bench(config(NODES, step, MEASURED, **workload))
 
-    assert (result.exit_code, warning in result.stderr) == (0, True)
+    is_needless = "is ignored" in warning
+    assert (result.exit_code, warning in result.stderr) == (0 if is_needless else 3, True)
 
 
 def test_a_cpu_profile_covers_the_steps_between_its_start_and_its_stop(config, tmp_path):
@@ -252,4 +253,4 @@ def test_an_extender_that_may_fail_is_not_skipped_silently(config, tmp_path):
 
     result = run("--nodes", "2", "--pods", "2", "--scheduler-config", f"{tmp_path}/scheduler.yaml")
 
-    assert (result.exit_code, "extenders cannot be reached" in result.stderr) == (0, True)
+    assert (result.exit_code, "extenders cannot be reached" in result.stderr) == (3, True)

@@ -29,11 +29,11 @@ def _in_own_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def bench(trace, *options):
+def bench(trace, *options, status=0):
     """Return the words of the output, the overview, the figures without costs, and the pods."""
     Path("t").write_text(trace)
     done = run("--trace=t", "--json=r.json", "--pods-csv=pods.csv", *options)
-    assert done.exit_code == 0, done.output
+    assert done.exit_code == status, done.output
     written = json.loads(Path("r.json").read_text())
     figures = {key: it for key, it in written["policies"][0].items() if key not in COSTS}
     pods = list(csv.DictReader(Path("pods.csv").read_text().splitlines()))
@@ -52,8 +52,10 @@ def bench(trace, *options):
 def test_changes_of_nodes_after_the_window_change_no_figure(more):
     trace = f"{HEADER}pod,p,0,100,3,,,\n{more}"
 
-    _, overview, figures, pods = bench(trace)
-    text, *late = bench(trace + "add-node,b,5000,,1,,,\ncordon,a,6000,,,,,\n")
+    status = 3 if ",1,9," in more else 0  # A pod that fits on no node is a gap.
+
+    _, overview, figures, pods = bench(trace, status=status)
+    text, *late = bench(trace + "add-node,b,5000,,1,,,\ncordon,a,6000,,,,,\n", status=status)
 
     assert [overview, figures, pods] == late
     assert "leaves out 1 later change of nodes" in text
@@ -170,7 +172,7 @@ def assert_jobs(figures, pods, window):
 
 def test_a_wide_job_weighs_as_much_as_a_narrow_one_also_against_a_baseline():
     trace = "arrival,duration,cpu,replicas,gang\n0,98,4,1,\n8,2,1,4,g\n9,1,5,1,\n"
-    options = ("--nodes=1", "--node-size=cpu=4")
+    options = ("--nodes=1", "--node-size=cpu=4", "--accept=figures-distorted:too-much-cpu")
     bench(trace, *options)
 
     text, _, figures, _ = bench(trace, *options, f"--baseline={Path('r.json').rename('old.json')}")
@@ -255,9 +257,9 @@ def test_each_copy_of_an_inflated_gang_is_a_job():
 @pytest.mark.parametrize(
     ("options", "facts", "status"),
     [
-        ((), {"jobs": 2, "capacity": {"cpu": 8}}, 0),
-        (("--until=5s",), {"offered_load": {"cpu": None}}, 0),
-        (("--trace=copy",), {"pods": 4}, 0),
+        ((), {"jobs": 2, "capacity": {"cpu": 8}}, 3),
+        (("--until=5s",), {"offered_load": {"cpu": None}}, 3),
+        (("--trace=copy",), {"pods": 4}, 3),
         ((), {"requests": {"cpu": 7}}, 2),
     ],
 )
@@ -271,7 +273,7 @@ def test_an_older_baseline_may_differ_only_in_facts_that_were_redefined(options,
 
     result = run("--trace=t", *options, "--baseline=old.json")
 
-    assert (result.exit_code, "an older kactors" in result.stderr) == (status, not status)
+    assert (result.exit_code, "an older kactors" in result.stderr) == (status, status == 3)
 
 
 def test_the_plot_of_an_inflated_workload_shows_the_demands_at_which_policies_can_differ():

@@ -78,7 +78,7 @@ def test_the_output_for_a_batch_log_explains_the_waits_of_wide_jobs():
 
     output = " ".join(run("--trace=log", "--nodes=1").output.split())
 
-    assert "warning: the whole cluster is too small for 1 gang," in output
+    assert "gap: the whole cluster is too small for 1 gang," in output
     assert "4 pods on 1 node " in output
     assert "no reservations (backfill)" in output
     assert "1 node(s) had a pod of this job" in output

@@ -41,7 +41,7 @@ def plugin(statement: str) -> str:
 
 
 def judged(*arguments: str) -> tuple[int, list[str]]:
-    """Return the exit status, and the ids of the findings and the warnings."""
+    """Return the exit status, and the ids of the notices."""
     result = run(*arguments, "--json=-")
     return result.exit_code, [notice["id"] for notice in json.loads(result.stdout)["notices"]]
 
@@ -119,14 +119,71 @@ def test_accepting_a_failure_does_not_make_up_for_the_measurement():
 
 @pytest.mark.reports("pod-scheduled", "pods-still-wait", "figures-distorted")
 def test_a_replay_that_schedules_no_pod_is_inconclusive():
+    too_small = (*TRACE, "--node-size=cpu=1", "--accept=missing-evidence:pod-scheduled")
     status, ids = judged(*TRACE, "--node-size=cpu=1")
 
     assert status == 3
     assert "pods-still-wait:default" in ids
-    assert judged(*TRACE, "--node-size=cpu=1", "--accept=missing-evidence:pod-scheduled")[0] == 0
+    assert judged(*too_small)[0] == 3
+    assert judged(*too_small, "--accept=figures-distorted")[0] == 0
 
 
-@pytest.mark.reports("input-assumed", "input-without-effect", "record-skipped")
+@pytest.mark.parametrize(
+    ("options", "status", "notice"),
+    [
+        pytest.param(
+            (*TRACE, "--shifts=2"),
+            3,
+            "input-without-effect:shifts",
+            marks=pytest.mark.reports("input-without-effect"),
+        ),
+        pytest.param(
+            ("--config=changes.yaml", "--workload=changes/w"),
+            0,
+            "not-measured:changes/w:spread-and-evictions",
+            marks=pytest.mark.reports("not-measured/unasked"),
+        ),
+        pytest.param(
+            ("--nodes=2", "--trace=sacct.txt"),
+            0,
+            "figures-distorted:unknown-gpus",
+            marks=pytest.mark.reports("figures-distorted/slight"),
+        ),
+    ],
+)
+def test_only_what_was_asked_for_or_makes_the_figures_wrong_is_a_gap(options, status, notice):
+    Path("sacct.txt").write_text("JobID|Submit|Start|Elapsed|NNodes|NCPUS\n1|0|5|01:00|1|1\n")
+    steps = [
+        {"opcode": "createNodes", "count": 1},
+        {"opcode": "createPods", "count": 1},
+        {"opcode": "createNodes", "count": 1},
+        {"opcode": "createPods", "count": 2, "collectMetrics": True},
+    ]
+    case = {"name": "changes", "workloadTemplate": steps, "workloads": [{"name": "w"}]}
+    Path("changes.yaml").write_text(json.dumps([case]))
+
+    actual_status, ids = judged(*options)
+
+    assert (actual_status, notice in ids) == (status, True), ids
+
+
+@pytest.mark.parametrize(
+    ("complete_rows", "status"),
+    [
+        pytest.param(2, 3, marks=pytest.mark.reports("record-skipped")),
+        pytest.param(30, 0, marks=pytest.mark.reports("record-skipped/slight")),
+    ],
+)
+def test_a_trace_may_lose_only_a_few_of_its_jobs(complete_rows, status):
+    rows = [f"M1,1,j_{number},1,Terminated,10,19,50,1" for number in range(complete_rows)]
+    Path("batch_task.csv").write_text("\n".join([*rows, "M1,1,lost,1,Failed,10,9,50,1"]))
+
+    actual_status, ids = judged("--nodes=2", "--trace=batch_task.csv")
+
+    assert (actual_status, "record-skipped:ends-too-early" in ids) == (status, True), ids
+
+
+@pytest.mark.reports("input-assumed", "input-without-effect/needless")
 def test_the_ids_of_notes_name_their_topics():
     Path("jobs.csv").write_text("arrival,cpu,replicas,colour\n0,1,1,red\n1,1,0,red\n")
 
@@ -195,6 +252,7 @@ def test_a_warning_is_printed_unless_it_is_accepted():
 
     assert result.stderr.count("[gpu-share-rounded]") == 1
     assert "records-merged" not in result.stderr
+    assert run(*TRACE, "--trace=again.csv").exit_code == result.exit_code == 0
 
 
 @pytest.mark.parametrize(
@@ -219,7 +277,9 @@ def test_the_limit_on_nodes_applies_to_those_of_a_trace(monkeypatch, rows, statu
 
 @both
 def test_dev_stdout_gets_one_document_whatever_a_plugin_prints(work):
-    result = run(*work, "--plugin", plugin("return print('scoring') or 1"), "--json=/dev/stdout")
+    talkative = plugin("return print('scoring') or int(node.name[-1])")
+
+    result = run(*work, "--plugin", talkative, "--json=/dev/stdout")
 
     assert json.loads(result.stdout)["verdict"] == "held"
     assert "scoring" in result.stderr

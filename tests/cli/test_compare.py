@@ -37,6 +37,21 @@ def test_ends_that_are_alike_end_with_0(scenario: str) -> None:
 
 
 @pytest.mark.slow
+def test_ends_that_are_alike_because_a_fault_never_started_end_with_3(scenario: str) -> None:
+    file = Path(scenario).with_suffix(".yaml")
+    file.write_text(
+        "{apiVersion: kactors.dev/v1, kind: Scenario, topology: {masters: 1, nodes: 1}, "
+        "faults: [{bounce: '@pod:default/app=wbe', at: 1s, for: 1s}], chaos: 3s}"
+    )
+
+    result = CliRunner().invoke(
+        main, ["compare", str(file), "--controllers", PROGRAM, "--kind", "pods"]
+    )
+
+    assert (result.exit_code, "[fault-never-started:" in result.stderr) == (3, True)
+
+
+@pytest.mark.slow
 @pytest.mark.reports("states-differ")
 def test_ends_that_differ_end_with_1(scenario: str) -> None:
     """Equal differences of several objects share a line."""

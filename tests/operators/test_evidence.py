@@ -71,7 +71,9 @@ def test_the_reason_for_unjudged_runs_names_their_cause():
 @pytest.mark.parametrize(
     ("campaign", "verdict"),
     [
-        ({"idle": ["db-create"]}, "held"),
+        pytest.param(
+            {"idle": ["db-create"]}, "held", marks=pytest.mark.reports("workload-not-tested/drawn")
+        ),
         ({"idle": ["db-create", "db-larger"]}, "inconclusive"),
         ({"idle": ["db-create", "db-larger"], "changes": 1}, "held"),
         ({"evidence": [Evidence("end-reached", "", False)]}, "held"),
@@ -93,20 +95,30 @@ def test_a_resumed_campaign_has_the_ids_and_the_evidence_of_earlier_runs(tmp_pat
     assert [one.id for one in resumed.warnings] == ["limit:a", "limit:a"]
 
 
-@pytest.mark.reports("repeated-error")
-def test_a_repeated_error_is_one_warning_for_all_workloads(monkeypatch):
+@pytest.mark.parametrize(
+    ("failed_calls", "status"),
+    [
+        pytest.param((), 1, marks=pytest.mark.reports("repeated-error")),
+        pytest.param(("refused",), 3, marks=pytest.mark.reports("repeated-error/unanswered")),
+    ],
+)
+def test_a_repeated_error_is_one_finding_unless_a_call_explains_it(
+    monkeypatch, failed_calls, status
+):
     monkeypatch.setattr("kactors.operators.faults.campaign.lasting_error", lambda _: "no login")
     ledger = Ledger(*[print] * 5, Checkpoint(), Runner())
     faults = FaultCampaign(SimpleNamespace(name="db"), ledger, deque(), [], 1, print)
     for workload in ("db-create", "db-larger"):
-        faults._warn(workload, SimpleNamespace(observed=SimpleNamespace(calls=()), ends=[None]))
+        observed = SimpleNamespace(calls=(), failed_calls=failed_calls)
+        faults._warn(workload, SimpleNamespace(observed=observed, ends=[None]))
     (warning,) = ledger.warnings
     assert warning.startswith("db-create: db repeats an error even without faults")
+    assert judgement_after(warnings=[warning]).exit_status == status
 
 
 @pytest.mark.reports("sample-not-ready")
 @pytest.mark.parametrize(("has_pods", "verb"), [(True, "still has"), (False, "keeps")])
-def test_a_sample_that_stays_pending_is_a_warning(has_pods, verb):
+def test_a_sample_that_stays_pending_is_a_gap(has_pods, verb):
     sample = {"apiVersion": "a.b/v1", "kind": "Gizmo", "metadata": {"name": "g"}, "spec": {}}
     stored = sample | {"status": {"phase": "Pending"}}
     scenario = Scenario(name="g-create", script=(Apply(sample, at_s=1),), chaos_s=30)
@@ -116,3 +128,4 @@ def test_a_sample_that_stays_pending_is_a_warning(has_pods, verb):
     specs = SpecCampaign(SimpleNamespace(name="db"), ledger, ["spec"], print)
     specs.add(Workload(scenario, subject=lambda _: subject), observed)
     assert ledger.warnings[0].startswith(f"Gizmo g {verb} the phase Pending")
+    assert judgement_after(warnings=ledger.warnings).exit_status == 3

@@ -191,14 +191,14 @@ def test_an_operator_that_only_elects_a_leader_is_not_tested() -> None:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("prompt_operator")
-@pytest.mark.reports("no-such-workload")
+@pytest.mark.reports("setup-changed")
 def test_a_refused_manifest_and_an_unknown_workload_are_left_out_and_named(deploy: Path) -> None:
     binding = "{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: b}}"
     (deploy / "binding.yaml").write_text(binding)
-    _, result = perturbed("", "--fault=slow", "--workload=db-create", "--workload=typo")
+    done, result = perturbed("", "--fault=slow", "--workload=db-create", "--workload=typo")
 
-    assert result["workloads"] == ["db-create"]
-    assert "db-create: RoleBinding b was not applied: " in "".join(result["warnings"])
+    assert (done.exit_code, result["workloads"]) == (1, ["db-create"])
+    assert "finding: db-create: RoleBinding b was not applied: " in done.stdout
     warning = (
         "--workload typo matches no workload: correct it, or leave it out to test all. The "
         "workloads are db-create, db-recreate, db-spec, db-users-off-and-on, "
@@ -280,27 +280,6 @@ def test_a_change_that_the_schema_forbids_is_not_tried(deploy: Path) -> None:
     done, _ = perturbed("", "--workload=up-and-down")
 
     assert "--workload matches none of db-create" in done.stderr
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("prompt_operator")
-@pytest.mark.reports("setup-changed")
-def test_missing_permissions_are_named_and_granted(deploy: Path) -> None:
-    binding = {
-        "apiVersion": "rbac.authorization.k8s.io/v1",
-        "kind": "RoleBinding",
-        "metadata": {"name": "operator"},
-        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"},
-        "subjects": [{"kind": "ServiceAccount", "name": "operator"}],
-    }
-    (deploy / "rights.json").write_text(json.dumps(binding))
-    _, result = perturbed("", "--deployment=deploy/operator.yaml", "--runs=1")
-
-    assert result["workloads"] == ["db-create"]
-    assert (
-        "db-create: manager was refused: operator cannot list databases, so it was bound to the "
-        "ClusterRole cluster-admin; add the missing permission to its role"
-    ) in result["warnings"]
 
 
 @pytest.mark.slow

@@ -139,7 +139,6 @@ def test_the_spec_of_a_sample_whose_pods_never_start_is_still_changed():
     assert "so it gets no faults, but its spec is changed" in done.stdout
 
 
-@pytest.mark.reports("fields-dropped")
 def test_the_parts_of_a_sample_that_its_crd_refuses_are_left_out_and_named():
     rewrite(gone=True, service={"port": 0, "labels": {"a": "b"}})
     installation = Installation("./manager", ["widgets.yaml"])

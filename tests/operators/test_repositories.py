@@ -41,7 +41,6 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 """
 
 
-@pytest.mark.reports("objects-left-out")
 def test_every_manifest_is_applied_as_it_is_or_named_with_a_reason(deploy):
     (deploy / "z.yaml").write_text(OTHERS)
     operator = Installation("./manager", [str(deploy)], str(deploy / "operator.yaml"))
@@ -50,8 +49,11 @@ def test_every_manifest_is_applied_as_it_is_or_named_with_a_reason(deploy):
     assert {"backend", "data", "db-admins", "optional"} <= objects.keys()
     assert "allowVolumeExpansion" not in objects["fixed"]
     advice = "check that the operator needs none of them"
-    assert [text.partition("because ")[2] for text in operator.left_out[1:]] == [
-        f"they are patches or have invalid values: ConfigMap <your name>, Secret blank; {advice}",
+    assert [text.partition("because ")[2] for text in operator.left_out[2:]] == [
+        (
+            "they are patches or have invalid values: ConfigMap <your name>, Secret blank; "
+            "correct them, or leave them out of --samples"
+        ),
         f"the cluster does not know their kinds: ServiceMonitor metrics; {advice}",
         f"an earlier one has the same name: Secret optional; {advice}",
     ]
@@ -96,7 +98,6 @@ def test_of_a_kubebuilder_folder_the_default_overlay_and_the_samples_are_read(tm
     assert list(map(name_of, operator.samples)) == ["db"]
 
 
-@pytest.mark.reports("part-not-built")
 def test_a_kustomization_that_does_not_render_is_read_file_by_file(deploy):
     (deploy / "kustomization.yaml").write_text("resources: [missing.yaml]")
     operator = Installation("./manager", [str(deploy)])

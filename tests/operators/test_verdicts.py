@@ -93,7 +93,6 @@ def test_a_correct_operator_holds_and_a_job_that_comes_and_goes_is_an_effect(per
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("prompt_operator")
-@pytest.mark.reports("change-not-judged")
 def test_changes_that_are_refused_or_have_no_effect_test_nothing(perturbed):
     result = perturbed("updates", "period-set", "zone-set")
     refused, ineffective = result["warnings"]

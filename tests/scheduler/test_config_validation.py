@@ -7,7 +7,7 @@ import pytest
 from kactors.api.objects import Object
 from kactors.scheduler.config import Profile, SchedulerConfig
 from kactors.scheduler.config_validation import check_arguments
-from kactors.scheduler.config_warnings import configuration_warnings
+from kactors.scheduler.config_warnings import as_kube_scheduler_runs
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.errors import ConfigurationError
 
@@ -111,21 +111,21 @@ def test_configurations_that_are_refused(fields: Object, message: str) -> None:
     assert message in str(caught.value)
 
 
-def test_a_missing_preparation_is_a_warning_because_upstream_starts_with_it() -> None:
+def test_a_missing_preparation_is_refused_in_a_file_although_upstream_starts_with_it() -> None:
     config = {**VERSION, "profiles": [{"plugins": {"preScore": {"disabled": [{"name": "*"}]}}}]}
 
     assert SchedulerCore(SchedulerConfig.from_object(config)).frameworks
-    assert "enable TaintToleration at preScore" in "; ".join(configuration_warnings(config))
+    with pytest.raises(ConfigurationError, match=r"enable \w+ at preScore"):
+        as_kube_scheduler_runs(config)
 
 
-@pytest.mark.parametrize(("disabled", "warns"), [([], True), ([{"name": "DefaultBinder"}], False)])
-def test_a_binder_that_upstream_never_reaches_is_a_warning(
-    disabled: list[Object], warns: bool
-) -> None:
+def test_a_binder_that_upstream_never_reaches_is_refused_in_a_file() -> None:
     config = {**VERSION, **enabling("bind", "Mine", "DefaultBinder")}
-    config["profiles"][0]["plugins"]["bind"]["disabled"] = disabled
 
-    assert ("never run Mine" in "".join(configuration_warnings(config))) == warns
+    with pytest.raises(ConfigurationError, match="never run Mine"):
+        as_kube_scheduler_runs(config)
+    config["profiles"][0]["plugins"]["bind"]["disabled"] = [{"name": "DefaultBinder"}]
+    assert as_kube_scheduler_runs(config).profiles
 
 
 ARGUMENTS: list[tuple[str, Object, str]] = [

@@ -32,12 +32,12 @@ class Session:
     has_scheduled: bool = False
 
     def warn(self, warnings: Iterable[Notice]) -> None:
-        """Add warnings, and print the new ones at once, because a benchmark takes long."""
+        """Add gaps and warnings, and print the new ones at once, because a benchmark takes long."""
         for warning in warnings:
             if warning not in self.warnings:
                 self.warnings.append(warning)
                 if not self.options.runner.acceptance.accepts(warning):
-                    self.options.display.say(f"warning: {warning.with_id}")
+                    self.options.display.say(warning.with_kind)
 
     @contextmanager
     def measuring(self) -> Iterator[None]:

@@ -21,7 +21,7 @@ from kactors.bench.command.options import (
 )
 from kactors.bench.command.session import Session
 from kactors.bench.errors import BenchError
-from kactors.bench.notices import assumption, named, omission, regression
+from kactors.bench.notices import assumption, named, needless, omission, regression
 from kactors.console.safe_output import write_text
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
@@ -142,7 +142,7 @@ def _options_without_effect(trace: Trace, options: BenchOptions) -> Iterator[Not
         text = (
             f"--pods has no effect, because the trace has only {trace.pods:,}{within}; leave it out"
         )
-        yield omission("pods", text)
+        yield needless("pods", text)
     if options.speedup and not (options.until or any(event.at_ns for event in trace.events())):
         yield omission(
             "speedup", "--speedup has no effect, because all pods arrive at once; leave it out"
@@ -152,7 +152,7 @@ def _options_without_effect(trace: Trace, options: BenchOptions) -> Iterator[Not
             "--share-gpus shares nothing, because no pod requests a fraction of one GPU; leave "
             "it out"
         )
-        yield omission("share-gpus", text)
+        yield needless("share-gpus", text)
 
 
 def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list[Contender]:

@@ -17,7 +17,7 @@ from kactors.bench.command.external import dump_of, live_targets
 from kactors.bench.command.options import NODES, PODS, UPSTREAM_FILTER, BenchOptions
 from kactors.bench.command.session import Session
 from kactors.bench.errors import BenchError, NoWorkload
-from kactors.bench.notices import named, regression
+from kactors.bench.notices import named, needless, regression
 from kactors.console.safe_output import write_text
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
@@ -64,7 +64,7 @@ def measure_workloads(options: BenchOptions) -> Judgement | None:
     else:
         with options.runner.enforced():
             all_settings = [[options.settings()]] * len(chosen)
-        _name_gates(chosen, options)
+        _name_gates(chosen, session)
     for workload, contenders in zip(chosen, all_settings, strict=True):
         for result in _empty_rounds(workload, contenders):
             options.require_rounds(result.title, len(result.before(earlier, options.meter)))
@@ -217,11 +217,12 @@ def _listing(entries: Sequence[WorkloadEntry]) -> str:
     return "\n".join(lines)
 
 
-def _name_gates(chosen: Sequence[Workload], options: BenchOptions) -> None:
+def _name_gates(chosen: Sequence[Workload], session: Session) -> None:
     """Warn of feature gates in the workloads that have no effect."""
     gates = dict.fromkeys(gate for workload in chosen for gate in without_effect(workload.gates))
     if gates:
-        options.display.say(f"warning: these feature gates have no effect: {', '.join(gates)}")
+        text = f"these feature gates have no effect: {', '.join(gates)}"
+        session.warn([needless("gates", text)])
 
 
 def _run(

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from kactors.bench.clock import wall_ns
 from kactors.bench.meters.pending_pods import PendingPods
-from kactors.bench.notices import doubt
+from kactors.bench.notices import distortion
 from kactors.bench.results.plugin_times import PluginTimes
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.settings import Settings
@@ -61,7 +61,7 @@ class MeasuredCore(SchedulerCore):
                 "extenders cannot be reached, so each request to them fails: remove them from "
                 "the configuration, or measure a kube-scheduler with --scheduler"
             )
-            record.warnings.append(doubt("extenders", text))
+            record.warnings.append(distortion("extenders", text))
         if settings.profile:
             record.profile = self._watch_plugins()
 

@@ -12,7 +12,7 @@ from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated, with_spread_label_keys
-from kactors.bench.notices import doubt, invalid_placement, unmeasured
+from kactors.bench.notices import doubt, invalid_placement, unmeasured_extra
 from kactors.bench.results.record import WorkloadRecord
 from kactors.bench.workloads.operations import (
     Churn,
@@ -66,7 +66,7 @@ def violations(record: WorkloadRecord) -> list[Notice]:
             "deletes or changes objects, or adds nodes, after its first pods; use a workload "
             "without such steps to check them"
         )
-        record.warnings.append(unmeasured("spread-and-evictions", note))
+        record.warnings.append(unmeasured_extra("spread-and-evictions", note))
     if record.complete:
         creations = [step for step in steps if isinstance(step, CreatePods)]
         namespaces = {step.namespace for step in creations}

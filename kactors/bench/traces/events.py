@@ -28,6 +28,8 @@ KUBELET_PODS: Final = "110"
 POD_LIMIT_SOURCE: Final = "kactors.dev/pod-limit"
 #: The most nodes that a trace can have at one time.
 NODES_MAX: Final = 100_000
+#: Real traces lack a few records, as of the jobs that ran while they were exported.
+_LOST_SHARE_MAX: Final = 0.05
 #: The note on pods that have a `PodArrival.gpu_share`.
 ROUNDED_UP: Final = Notice(
     "gpu-share-rounded",
@@ -103,11 +105,25 @@ Event = PodArrival | NodeChange
 
 @attrs.define
 class RowCount:
-    """The number of rows that were read, and of those that are replayed or left out by reason."""
+    """The number of rows that were read, and of those that are replayed or left out by reason.
+
+    Attributes:
+        lost: those of ``left_out`` that would have put load on the cluster.
+    """
 
     read: int = 0
     replayed: int = 0
     left_out: Counter[str] = attrs.field(factory=Counter)
+    lost: int = 0
+
+    @property
+    def lacks_much(self) -> bool:
+        """True if so many rows are lost that the figures describe another trace."""
+        return self.lost > _LOST_SHARE_MAX * self.read
+
+    def as_json(self) -> dict[str, object]:
+        """Return the counts as the JSON of a replay has them."""
+        return {"read": self.read, "replayed": self.replayed, "left_out": dict(self.left_out)}
 
     def __str__(self) -> str:
         reasons = ", ".join(f"{name}: {count:,}" for name, count in self.left_out.most_common())
@@ -176,8 +192,14 @@ class Notes:
         self.add(assumption(topic, text), line)
 
     def skip(self, topic: str, text: str, line: int = 0, rows: int = 1) -> None:
-        """Count a record that is left out of the trace, with the rows that it stands for."""
+        """Count a record that puts no load on the cluster, with the rows that it stands for."""
         self.rows.left_out[topic] += rows
+        self.add(Notice("record-skipped", text, case="slight", topic=topic), line)
+
+    def lose(self, topic: str, text: str, line: int = 0, rows: int = 1) -> None:
+        """Count a record that belongs into the trace, but is too incomplete to be replayed."""
+        self.rows.left_out[topic] += rows
+        self.rows.lost += rows
         self.add(Notice("record-skipped", text, topic=topic), line)
 
     def __iter__(self) -> Iterator[Notice]:
@@ -187,7 +209,9 @@ class Notes:
             if line:
                 places.append(f"first in line {line}" if count > 1 else f"line {line}")
             where = f" ({', '.join(places)})" if places else ""
-            yield note.reworded(f"{self._file}: {note}{where}")
+            counted = note.reworded(f"{self._file}: {note}{where}")
+            is_slight = note.code == "record-skipped" and not self.rows.lacks_much
+            yield counted.in_case("slight") if is_slight else counted
 
 
 @lru_cache(maxsize=4096)

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 from kactors.api.objects import replaced
-from kactors.bench.notices import doubt
+from kactors.bench.notices import distortion
 from kactors.bench.traces.events import (
     GPU,
     NODES_MAX,
@@ -157,17 +157,17 @@ class Window:
                     f"pods request {name}, which no node has, so they are never scheduled: add it "
                     "to --node-size or to the list of nodes"
                 )
-                yield doubt(f"no-node-has-{name}", text)
+                yield distortion(f"no-node-has-{name}", text)
             elif most > self._offered[name]:
                 field = "gpu" if name == GPU else name
-                yield doubt(
+                yield distortion(
                     f"too-much-{name}",
                     f"some pods request more {name} than any node has, so they are never "
                     "scheduled: use larger nodes, or give the unit of a table's column and mark "
                     f"the totals of jobs, as in --column {field}=COLUMN[:UNIT]:per-job",
                 )
         for (_, name), count in self._left_out.most_common(_CUT_GANGS_SHOWN):
-            yield doubt(
+            yield distortion(
                 "cut-gang",
                 f"--pods leaves out {count:,} of the pods of the gang {name}: "
                 f"--pods {self._nearest_limits()} cuts no gang",

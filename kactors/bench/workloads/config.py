@@ -12,7 +12,7 @@ import attrs
 from kactors.api.labels import LabelSelector
 from kactors.api.objects import Object, field
 from kactors.bench.errors import BrokenConfig
-from kactors.bench.notices import omission, unmeasured
+from kactors.bench.notices import needless, unmeasured
 from kactors.bench.workloads.document import Part, read_document, read_parts
 from kactors.bench.workloads.gates import ignored_input, open_gates
 from kactors.bench.workloads.operations import (
@@ -33,7 +33,7 @@ from kactors.bench.workloads.workload_warnings import (
 from kactors.evidence.notice import Notice
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.config_documents import NONE_FOUND, configuration_in
-from kactors.scheduler.config_warnings import configuration_warnings
+from kactors.scheduler.config_warnings import as_kube_scheduler_runs, configuration_warnings
 from kactors.scheduler.errors import SchedulerError
 
 
@@ -217,7 +217,7 @@ class WorkloadEntry:
         notes = list(warnings_of_case(case))
         operations = _read_operations(case, params, notes)
         notes += [
-            omission(
+            needless(
                 f"parameter-{name}",
                 f"the parameter {name} is ignored: only Go code in upstream's tests reads it, so "
                 "you can remove it",
@@ -329,7 +329,7 @@ def read_scheduler_config(file: Path) -> SchedulerConfig:
     if (config := find_scheduler_config(file)) is None:
         raise BrokenConfig(file, 1, NONE_FOUND)
     try:
-        return SchedulerConfig.from_object(config)
+        return as_kube_scheduler_runs(config)
     except SchedulerError as problem:
         raise BrokenConfig(file, 1, str(problem)) from problem
 
@@ -339,7 +339,7 @@ def ignored_settings(file: Path) -> tuple[Notice, ...]:
     config = find_scheduler_config(file) or {}
     notes = (note.reworded(f"{file.name}: {note}") for note in configuration_warnings(config))
     return tuple(notes) + tuple(
-        omission(
+        needless(
             path[-1],
             f"{'.'.join(path)} in {file.name} is ignored: it applies only to a --scheduler "
             "executable; give one, or remove the setting",

@@ -8,7 +8,7 @@ from typing import Final
 
 from kactors.api.gated_fields import gated_input
 from kactors.api.objects import Object, field
-from kactors.bench.notices import omission
+from kactors.bench.notices import needless, omission
 from kactors.evidence.notice import Notice
 
 #: Gates whose feature is always on here; turning one off has no effect.
@@ -99,4 +99,4 @@ def ignored_input(objects: Iterable[Object], opened: frozenset[str]) -> Iterator
                     "no driver sets the bindingConditions of devices, so no pod waits for them; "
                     "expect longer waits in a real cluster; this needs no action"
                 )
-                yield omission("bindingConditions", text)
+                yield needless("bindingConditions", text)

@@ -5,7 +5,13 @@ from itertools import islice
 from typing import Final
 
 from kactors.api.objects import Object, field
-from kactors.bench.notices import assumption, doubt, omission, unmeasured
+from kactors.bench.notices import (
+    assumption,
+    distortion,
+    doubt,
+    needless,
+    unmeasured_extra,
+)
 from kactors.bench.workloads.document import Part
 from kactors.bench.workloads.operations import (
     Barrier,
@@ -56,7 +62,7 @@ def warnings_of_case(case: Part) -> Iterator[Notice]:
         collector.check_fields("metricsCollectorConfig", {"metrics"})
         metrics = collector.mapping("metrics")
         if missing := [str(name) for name in metrics if name not in _COLLECTED]:
-            yield unmeasured(
+            yield unmeasured_extra(
                 "metrics",
                 "these metrics of metricsCollectorConfig are not collected: "
                 f"{', '.join(missing)}; remove them, or measure them with upstream's "
@@ -64,7 +70,7 @@ def warnings_of_case(case: Part) -> Iterator[Notice]:
             )
     for name in CLIENT_LIMITS:
         if case.part(name) is not None:
-            yield omission(
+            yield needless(
                 name,
                 f"{name} is ignored: the scheduler's requests are not limited, so you can remove "
                 "it",
@@ -97,7 +103,7 @@ def warnings_of_operations(operations: Sequence[Operation]) -> Iterator[Notice]:
                         f"a barrier names the namespace {unknown}, in which no step creates pods: "
                         "correct the name"
                     )
-                    yield doubt(f"barrier-{unknown}", text)
+                    yield distortion(f"barrier-{unknown}", text)
             case StartProfile(file=file):
                 yield doubt(
                     "profiling",

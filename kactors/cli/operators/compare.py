@@ -92,7 +92,7 @@ def compare(
       0  the final states are the same
       1  they differ
       2  usage error, an invalid file, or a program that cannot replace the component
-      3  inconclusive: Ctrl-C or --max-time ended the command
+      3  inconclusive: a part of the scenario was not tested, or the command was ended early
     """
     if not controllers and not scheduler:
         raise click.UsageError("give --controllers COMMAND, --scheduler COMMAND, or both", context)
@@ -142,15 +142,22 @@ def compare(
     judgement = judge(
         Coverage(runs=int(comparison.complete)),
         findings=findings,
+        warnings=_remarks_of(comparison),
         acceptance=acceptance,
         interrupted=not comparison.complete,
         out_of_time=out_of_time,
     )
     write_json(comparison.as_json() | judgement.as_json(), json_file)
     if not is_stdout(json_file):
-        echo("\n".join(comparison_lines(comparison, out_of_time=out_of_time)))
+        echo("\n".join(comparison_lines(comparison, judgement.reason)))
     echo_notices(judgement)
     context.exit(judgement.exit_status)
+
+
+def _remarks_of(comparison: Comparison) -> list[Notice]:
+    """Return what either run has left untested: two runs without their faults are alike, too."""
+    outcomes = filter(None, (comparison.ours, comparison.theirs))
+    return [remark for outcome in outcomes for remark in outcome.judgement.remarks]
 
 
 @contextmanager

@@ -122,7 +122,7 @@ def perturb(
       0  all runs ended like the first, or the findings are known or accepted
       1  a run failed
       2  usage error, an unknown scenario or controller, or a failure without faults
-      3  inconclusive: nothing was tested, a run is missing, or the campaign was interrupted
+      3  inconclusive: something was not tested, a run is missing, or the campaign was interrupted
     """
     began_cpu_s = family_cpu_s()  # the imports take seconds
     search.runner.limit(cpu_s=max_cpu_time)

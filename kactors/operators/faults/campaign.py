@@ -139,6 +139,7 @@ class FaultCampaign:
                 "fails",
                 f"{scenario.name} was not tested any further: it fails without faults; correct "
                 "that failure first",
+                case="accepted",  # The failure is a finding, which decides until it is accepted.
             )
             return None
         if workload.since_s < inf and (missing := _held_up_work(workload, observed)):
@@ -203,12 +204,12 @@ class FaultCampaign:
         lasting = f"{name} repeats an error even without faults, so its later work may be untested"
         warnings = []
         if error := lasting_error(trial.observed):
-            warnings.append(
-                Notice(
-                    "repeated-error",
-                    f"{workload_name}: {lasting}: {error}; correct that error first",
-                )
-            )
+            if trial.observed.calls or trial.observed.failed_calls:
+                case, advice = "unanswered", "let its calls be answered, with --images"
+            else:
+                case, advice = "", "correct that error first"
+            text = f"{workload_name}: {lasting}: {error}; {advice}"
+            warnings.append(Notice("repeated-error", text, case=case))
         if (end := trial.ends[0]) and end.omissions.repeated:
             repeated = sorted(end.omissions.repeated)
             text = (
@@ -218,7 +219,7 @@ class FaultCampaign:
             objects = " ".join(title for title, *_ in repeated)
             warnings.append(Notice("needless-writes", text, objects=objects))
         for warning in warnings:
-            if all(warning.id != earlier.id for earlier in ledger.warnings):
+            if (warning.id, warning.kind) not in {(one.id, one.kind) for one in ledger.warnings}:
                 ledger.warn(warning)
 
     def _without_faults(self, workload: Workload, *, replicas: bool) -> Prepared | None:
@@ -262,10 +263,10 @@ class FaultCampaign:
         if not (self.prepared or ledger.skipped) and (is_general or not self.waiting):
             raise problem
         if workload.since_s and problem.refusal:
-            advice = "if the refusal is intended, no action is needed"
+            case, advice = "drawn", "if the refusal is intended, no action is needed"
         else:
-            advice = "correct that to have this workload tested"
-        ledger.skip(name, "no-reference", f"{problem}\n  {advice}")
+            case, advice = "", "correct that to have this workload tested"
+        ledger.skip(name, "no-reference", f"{problem}\n  {advice}", case)
         return None
 
 

@@ -45,6 +45,7 @@ from kactors.scenario.manifest_rendering import ChartOptions
 
 _NAMED_MAX: Final = 8
 _UNKNOWN_KINDS: Final = "the cluster does not know their kinds"
+_INVALID: Final = "they are patches or have invalid values"
 _DEFINITION: Final = "CustomResourceDefinition"
 _WORKLOADS: Final = ("Deployment", "StatefulSet")
 _BINDINGS: Final = ("ClusterRoleBinding", "RoleBinding")
@@ -84,7 +85,7 @@ class Installation:
             objects with a label or an annotation of the operator's API group.
         has_unknown_kinds: whether manifests were left out because no CRD defines their kinds.
         notes: sentences on files that were left out, and on the program's rights.
-        left_out: a sentence for the files, and for the manifests, that are not applied.
+        left_out: a notice for each part of the manifests that is not applied as it is.
 
     Raises:
         InvalidScenario: a path is missing, or the file has no such Deployment.
@@ -209,15 +210,13 @@ class Installation:
             names = list(dict.fromkeys(titles))
             more = f" and {len(names) - _NAMED_MAX} more" if names[_NAMED_MAX:] else ""
             listed = ", ".join(names[:_NAMED_MAX]) + more
-            text = (
-                f"these manifests were not applied, because {reason}: {listed}; check that the "
-                "operator needs none of them"
-            )
-            self.left_out.append(
-                Notice(
-                    "objects-left-out", text, reason="not-applied", names=" ".join(sorted(names))
-                )
-            )
+            if reason == _INVALID:
+                case, advice = "", "correct them, or leave them out of --samples"
+            else:
+                case, advice = "auxiliary", "check that the operator needs none of them"
+            text = f"these manifests were not applied, because {reason}: {listed}; {advice}"
+            fields = {"reason": "not-applied", "names": " ".join(sorted(names))}
+            self.left_out.append(Notice("objects-left-out", text, case=case, **fields))
 
     def _take_from_image(self, images: Images, manifests: Sequence[Object]) -> Object:
         """Take the command and the files from an image; return the Deployment that uses it."""
@@ -402,7 +401,7 @@ class Installation:
         if kind in _HANDED_OVER and name_of(obj) not in named:
             return "no sample refers to them"
         fits = obj.get("webhooks") if kind in _WEBHOOKS else resource and is_valid(resource, obj)
-        return "" if fits else "they are patches or have invalid values"
+        return "" if fits else _INVALID
 
     def _storage_classes(self, default: Object) -> Iterator[Object]:
         """Yield a class like the default one for each that the samples name."""
@@ -412,21 +411,20 @@ class Installation:
                 yield {**default, "metadata": {"name": value}}
 
     def _account(self, pod: Object, installed: Sequence[Object]) -> Iterator[Object]:
-        """Yield the pod's service account; with all rights, if no manifest gives it any."""
+        """Yield the pod's service account; with all rights, if the manifests bind no role at all.
+
+        Bindings that miss the account are applied as they are, so that a run shows the mistake.
+        """
         name = pod["spec"]["serviceAccountName"]
         yield core_object("ServiceAccount", name, namespace=self._namespace)
-        bindings = (obj for obj in installed if kind_of(obj) in _BINDINGS)
-        if any(
-            (subject.get("name"), subject.get("namespace") or namespace_of(binding))
-            == (name, self._namespace)
-            for binding in bindings
-            for subject in binding.get("subjects") or ()
-        ):
-            return
-        self.notes.append(
-            f"no manifest binds a role to {self._namespace}/{name}: it gets all rights"
-        )
-        yield administrator_binding(pod)
+        if not any(kind_of(obj) in _BINDINGS for obj in installed):
+            text = (
+                f"no manifest binds a role, so {self._namespace}/{name} got all rights, and its "
+                "own were not tested; give its roles and their bindings with --samples"
+            )
+            self.left_out.append(Notice("setup-changed", text, case="bypass", change="all-rights"))
+            self.notes.append(text)
+            yield administrator_binding(pod)
 
     def administrator_binding(self) -> Object | None:
         """Return a binding that gives the operator all permissions; None if it has them."""

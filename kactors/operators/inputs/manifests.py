@@ -70,20 +70,20 @@ class Repository:
     def __init__(self, options: ChartOptions) -> None:
         self._options = options
         self._read: dict[Path, tuple[Object, ...]] = {}
-        self._unreadable: list[str] = []
+        self._unrelated: list[str] = []
         self._ignored: list[Notice] = []
 
     @property
     def left_out(self) -> list[Notice]:
         """A sentence for each part that was not read as it is meant."""
-        files = self._unreadable
+        files = self._unrelated
         if not files:
             return self._ignored
         text = (
             f"files without manifests were left out ({len(files)}): {files[0]}; check that the "
             "operator needs none of them"
         )
-        return [Notice("files-not-read", text, kind="invalid"), *self._ignored]
+        return [Notice("files-not-read", text, case="unrelated", kind="invalid"), *self._ignored]
 
     def objects_at(self, path: Path) -> tuple[Object, ...]:
         """Return the objects of a file, a chart, a kustomization or a folder.
@@ -118,12 +118,14 @@ class Repository:
                     f"of {names} in {folder}, only what {main} includes was read; give other "
                     "files with their own --samples"
                 )
-                self._ignored.append(Notice("files-not-read", text, kind="overlay"))
+                self._ignored.append(
+                    Notice("files-not-read", text, case="unrelated", kind="overlay")
+                )
         for entry in entries:
             has_suffix = entry.suffix in MANIFEST_SUFFIXES
             if is_hidden(entry):
                 if has_suffix or entry.is_dir():
-                    self._unreadable.append(f"{entry}: it is hidden")
+                    self._unrelated.append(f"{entry}: it is hidden")
             elif is_chart(entry):
                 yield from self._try_rendering(entry) or self._files(
                     folder_contents(entry).manifests
@@ -150,10 +152,14 @@ class Repository:
             try:
                 objects = objects_in(file)
             except InvalidScenario as problem:
-                self._unreadable.append(str(problem))
+                if is_manifest(file):
+                    text = f"a manifest was left out: {problem}; correct it, or do not give it"
+                    self._ignored.append(Notice("files-not-read", text, kind="invalid"))
+                else:
+                    self._unrelated.append(str(problem))
                 continue
             if objects and not is_manifest(file):
-                self._unreadable.append(f"{file}: these are the settings of another tool")
+                self._unrelated.append(f"{file}: these are the settings of another tool")
             else:
                 yield from objects
 

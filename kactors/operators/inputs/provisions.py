@@ -1,7 +1,9 @@
 """Supplies what a sample needs to come up, although the operator's repository does not contain it.
 
 A README often asks for a Secret, for labels on the nodes, or for the CRDs of another project. These
-needs show in the run without faults, which is then repeated with them. Each is named in a warning.
+needs show in the run without faults, which is then repeated with them. Each is named in a notice:
+a warning if a real cluster would supply it too, a gap if a part of the operator is bypassed, and a
+finding if the operator's own manifests had to be repaired.
 """
 
 import json
@@ -110,12 +112,12 @@ class Needs:
             if {kind_of(obj), name_of(obj)} <= words and not is_needed:
                 title = f"{kind_of(obj)} {name_of(obj)}"
                 text = (
-                    f"{title} was not applied: {self.failure.reason[:300]}; correct its manifest "
-                    "if the operator needs it"
+                    f"{title} was not applied: {self.failure.reason[:300]}; correct its manifest, "
+                    "or leave it out of --samples"
                 )
-                warning = Notice("setup-changed", text, change="omission", names=title)
+                finding = Notice("setup-changed", text, change="omission", names=title)
                 omitted = (*self.provisions.omitted, title)
-                yield warning, attrs.evolve(self.provisions, omitted=omitted)
+                yield finding, attrs.evolve(self.provisions, omitted=omitted)
 
     def _definitions(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
         lines = [text for _, text in observed.log] if self.failure else lasting_errors(observed)
@@ -128,7 +130,7 @@ class Needs:
                 f"the operator needs {names}, so a CRD without a schema was added; give the real "
                 "one with --samples"
             )
-            warning = Notice("setup-changed", text, change="crd", names=names)
+            warning = _supplement(text, change="crd", names=names)
             yield warning, self.provisions.adding(*definitions)
         if any(group == GROUP for _, group, _ in kinds):
             provisions = attrs.evolve(self.provisions, cert_manager=True)
@@ -136,7 +138,7 @@ class Needs:
                 "the operator needs cert-manager, so its stand-in was started; give "
                 "--cert-manager to start it from the beginning"
             )
-            yield Notice("setup-changed", message, change="cert-manager"), provisions
+            yield _supplement(message, change="cert-manager"), provisions
 
     def _secrets(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
         """Yield placeholders for the objects that the user is expected to create."""
@@ -160,7 +162,7 @@ class Needs:
                 f"a placeholder was created for {titles}; give the real manifests with --samples "
                 "if their content matters"
             )
-            warning = Notice("setup-changed", text, change="placeholder", names=titles)
+            warning = _supplement(text, change="placeholder", names=titles)
             yield warning, self.provisions.adding(*objects)
 
     def _complained_about(self, observed: Observed) -> Iterator[tuple[str, str, str]]:
@@ -184,7 +186,7 @@ class Needs:
                 f"nodes with these labels were added: {listed}; check that your cluster has such "
                 "nodes"
             )
-            yield Notice("setup-changed", message, change="node-labels", names=listed), provisions
+            yield _supplement(message, change="node-labels", names=listed), provisions
         repelled = any(field(pod, "spec", "affinity", "podAntiAffinity") for pod in unplaced)
         if repelled and self.provisions.more_nodes < _NODES_MAX:
             more = self.provisions.more_nodes + _MORE_NODES
@@ -192,7 +194,7 @@ class Needs:
                 f"{_MORE_NODES} nodes were added for pods that do not share a node; check that "
                 "your cluster has enough"
             )
-            warning = Notice("setup-changed", text, change="nodes")
+            warning = _supplement(text, change="nodes")
             yield warning, attrs.evolve(self.provisions, more_nodes=more)
 
     def _namespaces(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
@@ -221,19 +223,20 @@ class Needs:
                     f"the operator has ignored the sample in {old}, so it was moved to {new}; put "
                     "it there in its manifest"
                 )
-                warning = Notice("setup-changed", text, change="namespace", names=new)
-                yield warning, attrs.evolve(self.provisions.adding(*moved), namespace=new)
+                gap = Notice("setup-changed", text, case="bypass", change="namespace", names=new)
+                yield gap, attrs.evolve(self.provisions.adding(*moved), namespace=new)
 
     def _webhooks(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
         """Yield the setting for webhooks in simulated containers, which cannot answer."""
         texts = " ".join((self.failure, *lasting_errors(observed)))
         if (call := _FAILED_WEBHOOK.search(texts)) and not self.provisions.skips_webhooks:
             text = (
-                f"the webhook {call[1]} cannot be called, so such webhooks are skipped; a finding "
-                "may have a spec that they would refuse, so check its spec against the webhook"
+                f"the webhook {call[1]} cannot be called, so such webhooks are skipped, and a "
+                "finding may have a spec that they would refuse; give the image of its server "
+                "with --images"
             )
-            warning = Notice("setup-changed", text, change="webhooks")
-            yield warning, attrs.evolve(self.provisions, skips_webhooks=True)
+            gap = Notice("setup-changed", text, case="bypass", change="webhooks")
+            yield gap, attrs.evolve(self.provisions, skips_webhooks=True)
 
     def _permissions(self, observed: Observed) -> Iterator[tuple[Notice, Provisions]]:
         refusals = observed.refusals
@@ -242,8 +245,13 @@ class Needs:
                 f"{refusals[0]}, so it was bound to the ClusterRole cluster-admin; add the "
                 "missing permission to its role"
             )
-            warning = Notice("setup-changed", text, change="cluster-admin")
-            yield warning, self.provisions.adding(binding)
+            finding = Notice("setup-changed", text, change="cluster-admin")
+            yield finding, self.provisions.adding(binding)
+
+
+def _supplement(text: str, **fields: str) -> Notice:
+    """Return the warning about something that a real cluster would have to supply as well."""
+    return Notice("setup-changed", text, case="supplement", **fields)
 
 
 def progress_of(observed: Observed | None) -> tuple[int, ...]:

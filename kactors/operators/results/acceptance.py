@@ -35,7 +35,7 @@ def marked(result: Perturbation, acceptance: Acceptance, baseline: KnownFindings
         findings.append(attrs.evolve(finding, known=known, is_accepted=is_accepted))
     warnings = result.warnings
     if any(not one.fails and one.may_hide_failure(one.ended, acceptance) for one in findings):
-        warnings += (Notice("check-incomplete", _NOT_CHECKED, check="end state"),)
+        warnings += (Notice("check-incomplete", _NOT_CHECKED, case="accepted", check="end state"),)
     return attrs.evolve(result, found=tuple(findings), warnings=warnings)
 
 

@@ -258,13 +258,13 @@ class Perturbation:
         untried = []
         if self.untried:
             text = f"only {self.runs} of {total} plans were run; raise --max-time or --runs"
-            untried = [Notice("runs-left", text)]
+            untried = [Notice("runs-left", text, case="limit")]
         elif self.has_leftovers and self.complete:
             text = (
                 "a limit has left some of the experiments that follow from the plans; raise "
                 "--max-time or --runs to run them"
             )
-            untried = [Notice("runs-left", text)]
+            untried = [Notice("runs-left", text, case="limit")]
         known = [group.notice_of(one) for group in self.found for one in group.known]
         known += [notice for group in self.found if group.is_accepted for notice in group.notices]
         return judge(

@@ -109,7 +109,7 @@ class Ledger:
         self.coverage = self.coverage.combined(coverage) if self.coverage else coverage
 
     def warn(self, text: Notice) -> None:
-        """Add a warning, and show it at once."""
+        """Add a remark of any kind, and show it at once."""
         if text not in self.warnings:
             self.warnings.append(text)
             self.on_note(text)
@@ -140,7 +140,8 @@ class Ledger:
             self.warn(Notice("call-not-answered", text, servers=" ".join(sorted(servers))))
         self.calls |= dict.fromkeys(calls)
 
-    def skip(self, workload: str, reason: str, text: str) -> None:
+    def skip(self, workload: str, reason: str, text: str, case: str = "") -> None:
         """Record why a workload is left out."""
-        self.skipped.append(Notice("workload-not-tested", text, workload=workload, reason=reason))
+        notice = Notice("workload-not-tested", text, case=case, workload=workload, reason=reason)
+        self.skipped.append(notice)
         self.on_note(text)

@@ -220,7 +220,7 @@ def as_html(result: Perturbation, files: Sequence[Path | None], judgement: Judge
         rows.append(folded(summary, lines))
     if result.stand_ins:
         rows += (heading("Stand-ins to fill in"), tag("pre", escape(result.stand_ins)))
-    count = len(result.found)
+    count = len(result.found) + len(judgement.remarked_findings)
     count_text = counted(count, "finding") if count else "no findings"
     title = f"{result.component}: {count_text}"
     facts = tag(

@@ -352,7 +352,9 @@ class SpecCampaign:
                 if names:
                     why = _NOT_JUDGED[reason].format(wait=wait, names=listed(names, _NAMED_MAX))
                     text = f"{name}: {why}"
-                    yield Notice("change-not-judged", text, sample=name, reason=reason)
+                    # kactors has made up the changes, but a wait keeps all of them from a verdict.
+                    case = "" if reason == "waits" else "drawn"
+                    yield Notice("change-not-judged", text, case=case, sample=name, reason=reason)
 
 
 def _run_experiments(

@@ -12,16 +12,15 @@ _NAMED: Final = 3
 _LONG: Final = 200
 
 
-def comparison_lines(comparison: Comparison, *, out_of_time: bool = False) -> Iterator[str]:
+def comparison_lines(comparison: Comparison, inconclusive: str = "") -> Iterator[str]:
     """Yield a comparison; equal differences of several objects are grouped.
 
     Args:
-        out_of_time: whether it was the time limit that has ended an incomplete one.
+        inconclusive: why it proves nothing, if that is so.
     """
     verdict = "alike" if comparison.alike else "DIFFERENT"
-    if not comparison.complete:
-        reason = "the time limit ended it" if out_of_time else "it was interrupted"
-        verdict = f"INCONCLUSIVE: {reason}"
+    if inconclusive:
+        verdict = f"INCONCLUSIVE: {inconclusive}"
     yield (f"{comparison.scenario}, seed {comparison.seed}: {verdict}")
     for name, outcome in (("built-in", comparison.ours), ("programs", comparison.theirs)):
         if outcome is not None:

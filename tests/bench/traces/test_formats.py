@@ -249,7 +249,7 @@ def test_invalid_values_of_alibaba_2018_are_not_taken_for_numbers(tmp_path):
         "a row without start_time was ignored; fill in the value to have it replayed (line 2)"
         in notes
     )
-    assert "ends before it begins was ignored; check its times (line 3)" in notes
+    assert "ends before it begins was ignored; correct its times (line 3)" in notes
 
 
 HASH = "A" * 43 + "="

@@ -131,11 +131,12 @@ def test_a_separator_before_a_unit_that_may_be_of_thousands_is_a_warning(tmp_pat
 
 
 def test_what_spreadsheets_add_is_reported(tmp_path):
-    pods, notes = read(tmp_path, "arrival,duration,cpu\n46095.25,inf,1\n46095.75,1,1\nTotal,1\n")
+    pods, notes = read(tmp_path, "arrival_s,duration,cpu\n46095.25,inf,1\n46095.75,1,1\nTotal,1\n")
 
     assert [pod[1:3] for pod in pods] == [(0, None), (0.5, 1)]
     assert "a row of totals was ignored; this needs no action (line 4)" in notes
-    assert "end the names of their columns with _days" in notes
+    with pytest.raises(TraceError, match="end the names of their columns with _s or _days"):
+        read(tmp_path, "arrival,cpu\n46095.25,1\n46095.75,1\n")
     assert read(tmp_path, "arrival_days,cpu\n46095.25,1\n46095.75,1\n")[0][1][1] == 43200
 
 

@@ -50,7 +50,7 @@ from kactors.bench.meters.live.relay import Relay
 from kactors.bench.meters.live.target import LiveTarget
 from kactors.bench.meters.pending_pods import Goal
 from kactors.bench.meters.steps import Steps, check_controllers
-from kactors.bench.notices import doubt, omission, unmeasured
+from kactors.bench.notices import doubt, needless, omission, unmeasured_extra
 from kactors.bench.progress import Progress
 from kactors.bench.results.record import ATTEMPT_LATENCY, SchedulerUsage, WorkloadRecord
 from kactors.bench.workloads.config import Workload
@@ -134,7 +134,7 @@ def _ignored_settings(workload: Workload, target: LiveTarget) -> Iterator[Notice
             f"the meter cannot set the cluster's feature gates: {', '.join(workload.gates)}; set "
             "them in the cluster and the scheduler yourself"
         )
-        yield omission("feature-gates", text)
+        yield needless("feature-gates", text)
     if workload.scheduler_file is not None and target.scheduler is None:
         yield omission(
             "scheduler-configuration",
@@ -400,7 +400,7 @@ class _LiveRun(Steps):
             f"the scheduler's own latencies are unknown: {reason}; to get them, let it serve its "
             "metrics as kube-scheduler or Volcano does"
         )
-        self._record.warnings.append(unmeasured("own-latencies", text))
+        self._record.warnings.append(unmeasured_extra("own-latencies", text))
         return None
 
     async def _record_scheduler(self, cpu_seconds: float, pods: int) -> None:

@@ -143,7 +143,7 @@ class Tasks2011(_Histories):
                         "the end of a task whose beginning is missing was ignored; add the "
                         "earlier files to include it"
                     )
-                    self.notes.skip("no-beginning", text)
+                    self.notes.lose("no-beginning", text)
                     continue
                 if not run:
                     runs += 1
@@ -210,7 +210,7 @@ class Machines2011(_Histories):
         for _, _, values in reversed(events):
             capacity.update(self.given(values))
         if len(capacity) < len(self.VALUES):
-            self.notes.skip(
+            self.notes.lose(
                 "no-capacity",
                 "a machine without a capacity was ignored; add its capacity to have it replayed",
                 rows=len(events),

@@ -6,7 +6,7 @@ from math import ceil
 from typing import Final
 
 from kactors.api.objects import Object, field
-from kactors.bench.notices import omission
+from kactors.bench.notices import needless
 from kactors.bench.traces.events import (
     KUBELET_PODS,
     POD_LIMIT_SOURCE,
@@ -21,7 +21,7 @@ from kactors.scheduler.node_info import NodeFacts
 
 #: The most pods or nodes that one row may stand for.
 PODS_MAX: Final = 1_000_000
-_LIFTED: Final = omission(
+_LIFTED: Final = needless(
     "pod-limit",
     f"the nodes' limit of {KUBELET_PODS} pods is Kubernetes' default, and does not apply to batch "
     "jobs; set another with pods= in --node-size if you need one",
@@ -102,7 +102,7 @@ class Machine:
             "the memory of a job is ignored, because that of the nodes is not given: add memory= "
             "to --node-size, or to the list of nodes"
         )
-        return job.noted(omission("job-memory", text))
+        return job.noted(needless("job-memory", text))
 
     def _divided(self, job: Submission) -> Submission:
         """Return a job as the fewest pods that fit on the usual node."""

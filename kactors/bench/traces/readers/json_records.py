@@ -86,7 +86,7 @@ def _of_philly_job(job: dict[str, Any], notes: Notes) -> Iterator[Row]:
         )
         return
     if min(lengths, default=0) < 0 or len(lengths) + still_runs < len(times):
-        notes.skip(
+        notes.lose(
             "invalid-times",
             "an attempt without valid times was ignored; correct them to have it replayed",
             rows=0,

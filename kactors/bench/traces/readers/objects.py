@@ -4,7 +4,7 @@ from typing import Final
 
 from kactors.api.meta import owner_of_controller
 from kactors.api.objects import Object, field
-from kactors.bench.notices import omission
+from kactors.bench.notices import needless
 from kactors.bench.traces.events import Notes
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.pod_info import PodInfo, volumes_of
@@ -62,7 +62,7 @@ def replayed_pod(pod: Object, notes: Notes, line: int = 0) -> Object:
     }
     for part in filter(ignored.get, ignored):
         notes.add(
-            omission(
+            needless(
                 part,
                 f"the {part} of a pod are ignored, so it may be scheduled more easily than in "
                 "your cluster; allow for that in the results, as real waits may be longer",

@@ -6,7 +6,7 @@ from typing import Final
 
 import attrs
 
-from kactors.bench.notices import omission
+from kactors.bench.notices import needless
 from kactors.bench.traces.events import GPU
 from kactors.bench.traces.readers.formats import matches
 from kactors.bench.traces.readers.layouts import Layout, plain_field
@@ -120,7 +120,7 @@ def notes_on_ignored(
     if only_identity := [name for name in names if name in {*layout.identity} - meant]:
         text += f"; used only to recognize repeated jobs: {', '.join(only_identity)}"
     if ignored:
-        yield omission(
+        yield needless(
             topic,
             f"these columns are ignored: {text}; if one matters, give its meaning with --column",
         )
@@ -131,7 +131,7 @@ def notes_on_ignored(
         field = "wait" if _WAIT.search(name) else "scheduled" if _START.match(name) else ""
         if field and not matches(name, layout.ignore):
             text = f"if {name} gives the recorded waits, --column {field}={name} shows them"
-            yield omission(f"waits-in-{name}", text)
+            yield needless(f"waits-in-{name}", text)
 
 
 def _doubt(name: str, layout: Layout, arrivals: Sequence[str]) -> str | None:

@@ -10,7 +10,7 @@ from typing import Final
 from unicodedata import normalize
 
 from kactors.api.objects import Object
-from kactors.bench.notices import assumption, doubt, omission
+from kactors.bench.notices import assumption, distortion, needless
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import (
     GPU,
@@ -48,12 +48,12 @@ _ACTIONS: Final = {
 }
 #: The formats that state the nodes of a job, rather than processes that may share a node.
 _COUNTING_NODES: Final = frozenset({"sacct", "helios", "acme", "philly"})
-_SHORTENED_TEAM: Final = doubt(
+_SHORTENED_TEAM: Final = distortion(
     "shortened-team",
     "the name of a team ends with +, so sacct may have cut it off, and teams whose names begin "
     "alike count as one: run sacct with --parsable2, or widen the column, as in Account%40",
 )
-_INVALID_WAIT: Final = omission(
+_INVALID_WAIT: Final = needless(
     "invalid-wait",
     "a recorded wait is negative or not a time, and counts as unknown; check the column's values",
 )
@@ -156,10 +156,9 @@ class Rows:
                 raise ValueError(
                     "a spreadsheet seems to have turned the dates into numbers: use the original"
                 )
-            self._notes.assume(
-                "day-numbers",
-                "the times are read as seconds, but look like a spreadsheet's dates: if they are, "
-                "end the names of their columns with _days",
+            raise ValueError(
+                "the times may be seconds or a spreadsheet's dates: end the names of their columns "
+                "with _s or _days"
             )
 
     def events(self, row: Row, line: int) -> Iterable[Entry]:
@@ -191,7 +190,7 @@ class Rows:
                     f"a row without {self._headers.get(field, field)} was ignored; fill in the "
                     "value to have it replayed"
                 )
-                self._skip(f"no-{field}", message)
+                self._notes.lose(f"no-{field}", message, line, self._rows)
                 return ()
         for field, name, _ in self._sources:
             is_marked = row.get(name, "").lower() not in _EMPTY  # as missing, by a value such as -1
@@ -406,16 +405,15 @@ class Rows:
             if not self._layout.family:
                 raise ValueError("this pod ends before it begins")
             # Users cannot correct a published trace.
-            self._skip(
-                "ends-too-early", "a job that ends before it begins was ignored; check its times"
-            )
+            text = "a job that ends before it begins was ignored; correct its times"
+            self._notes.lose("ends-too-early", text, self._line, self._rows)
             return
         if "node" in row:
             text = (
                 "the node of a pod is ignored: the scheduler chooses it; use a node selector for "
                 "a pod that must stay there"
             )
-            self._row_notes.append(omission("node-of-pod", text))
+            self._row_notes.append(needless("node-of-pod", text))
         name, workers = row.get("name") or f"pod-{self._line}", self._count("workers")
         if self._totals and not workers:
             workers = None

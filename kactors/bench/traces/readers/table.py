@@ -7,7 +7,7 @@ from itertools import chain, pairwise
 from operator import itemgetter
 from typing import Final
 
-from kactors.bench.notices import omission
+from kactors.bench.notices import needless
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import Notes, TraceError
 from kactors.bench.traces.readers.converters import Row
@@ -309,7 +309,7 @@ class Table:
                     f"the fields after the first {len(names)} are ignored, as SWF defines no "
                     "more; check that the file is in this format"
                 )
-                notes.add(omission("extra-fields", text), self.line)
+                notes.add(needless("extra-fields", text), self.line)
                 del texts[len(names) :]
             named = dict(zip(names, texts, strict=False))
             if totals.are_in(named):

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from kactors.bench.errors import BenchError
-from kactors.bench.notices import doubt
+from kactors.bench.notices import distortion, doubt
 from kactors.bench.results.comparison import require_same_setup
 from kactors.bench.traces.events import NodeChange, Trace
 from kactors.bench.traces.results.comparing import POLICY_RATE, Baseline, Comparison
@@ -46,7 +46,7 @@ def read_baseline(file: Path, comparison: Comparison, warn: Callable[[Notice], N
             f"these differ from {file}, perhaps only because an older kactors wrote it: "
             f"{', '.join(changed)}; record the baseline again to have them checked"
         )
-        warn(doubt("baseline-differs", text))
+        warn(distortion("baseline-differs", text))
     if unknown := [name for name in now if name not in before]:
         text = (
             f"{file} does not record these, so they may differ: {', '.join(unknown)}; record the "

@@ -356,7 +356,7 @@ class Comparison:
                 "nodes": trace.nodes,
                 "resources": trace.resources,
                 "notes": trace.notes,
-                "rows": trace.rows and attrs.asdict(trace.rows),
+                "rows": trace.rows and trace.rows.as_json(),
                 "shares_gpus": trace.shares_gpus,
                 "inflation": self.inflation and str(self.inflation),
                 "until_s": trace.until_ns and trace.until_ns / SECOND,

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.bench.notices import doubt
+from kactors.bench.notices import distortion
 from kactors.bench.traces.cells import GIB, is_in_bytes
 from kactors.bench.traces.events import SECOND, NodeChange, PodArrival, RowCount, Trace
 from kactors.bench.traces.results.oversized_gangs import OversizedGangs
@@ -236,7 +236,7 @@ def overview(trace: Trace, *, inflated: bool = False) -> Overview:
         }
 
     oversized = sums.oversized.count()
-    warning = doubt(
+    warning = distortion(
         "oversized-gang",
         f"the whole cluster is too small for {counted(oversized, 'gang')}, which can never start: "
         "use more or larger nodes",

@@ -26,7 +26,12 @@ from kactors.bench.meters import process_usage
 from kactors.bench.meters.adapting import PodAdapter, probe_objects
 from kactors.bench.meters.cluster import CLIENT, BenchCluster, bench_world
 from kactors.bench.meters.external import ExternalScheduler, takes_no_pods
-from kactors.bench.notices import doubt, omission, still_waiting, unmeasured
+from kactors.bench.notices import (
+    distortion,
+    omission,
+    still_waiting,
+    unmeasured_extra,
+)
 from kactors.bench.progress import Progress, silent
 from kactors.bench.traces.events import SECOND, Trace
 from kactors.bench.traces.results.meter import Meter
@@ -54,18 +59,18 @@ _START_SECONDS: Final = 120.0
 #: Clocks count nanoseconds in 64 bits, and so end in the year 2262.
 _YEARS_MAX: Final = 200
 _CLOCK_MAX_NS: Final = _YEARS_MAX * 365 * 86_400 * SECOND
-_CLOCK_STOPPED: Final = doubt(
+_CLOCK_STOPPED: Final = distortion(
     "clock-stopped",
     f"the scheduler's clock has stopped after {_YEARS_MAX} years of the trace: shorten the replay "
     "with --until",
 )
-_LATE_RETRY: Final = doubt(
+_LATE_RETRY: Final = distortion(
     "late-retry",
     "a pod waited for five minutes on the scheduler's own clock, which skips idle time, while no "
     "running pod ended; kube-scheduler then moves it to the back of its queue and policies do "
     "not, so the waits may differ for that reason alone; allow for that when you compare them",
 )
-_NOT_MEASURED: Final = unmeasured(
+_NOT_MEASURED: Final = unmeasured_extra(
     "own-usage",
     "its own CPU time and memory are not measured, because it has no process: a Python program "
     "runs inside of the simulation; --meter live measures it",

@@ -23,6 +23,7 @@ from kactors.bench.traces.simulation.backlog import Backlog
 from kactors.bench.traces.simulation.gang_ports import has_gang_port
 from kactors.bench.traces.simulation.player import Player
 from kactors.bench.traces.simulation.retry_order import RetryOrder
+from kactors.evidence.notice import Notice
 from kactors.scheduler.binding import Binding
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import EvictPod, PatchPodStatus
@@ -70,6 +71,7 @@ class Replay:
         core.queue.place_of = self._order.place_of
         self._until_ns = trace.until_ns
         self._has_gangs = trace.has_gangs
+        self._shares_gpus = trace.shares_gpus
         self._last_start_ns = 0
         self._core = core
         self._progress = progress
@@ -92,12 +94,18 @@ class Replay:
         try:
             self._play()
             self.meter.complete = True
-            self.meter.notes += self._core.score_warnings()
+            self.meter.notes += self._idle_plugins()
         finally:
             self._measure_memory()
             self.meter.cpu_seconds = (cpu_ns() - began_ns - self.meter.overhead_ns) / SECOND
             self._note_waiting()
             self._player.finish()
+
+    def _idle_plugins(self) -> list[Notice]:
+        """Return a notice for each score plugin that never preferred a node."""
+        # With shared GPUs, such a plugin may still have chosen among the GPUs of a node.
+        case = "slight" if self._shares_gpus else ""
+        return [notice.in_case(case) for notice in self._core.score_warnings()]
 
     def _play(self) -> None:
         player, core = self._player, self._core
