@@ -138,9 +138,9 @@ def test_a_replay_that_schedules_no_pod_is_inconclusive():
             marks=pytest.mark.reports("input-without-effect"),
         ),
         pytest.param(
-            ("--config=changes.yaml", "--workload=changes/w"),
+            ("--config=metrics.yaml", "--workload=metrics/w"),
             0,
-            "not-measured:changes/w:spread-and-evictions",
+            "not-measured:metrics/w:metrics",
             marks=pytest.mark.reports("not-measured/unasked"),
         ),
         pytest.param(
@@ -155,12 +155,11 @@ def test_only_what_was_asked_for_or_makes_the_figures_wrong_is_a_gap(options, st
     Path("sacct.txt").write_text("JobID|Submit|Start|Elapsed|NNodes|NCPUS\n1|0|5|01:00|1|1\n")
     steps = [
         {"opcode": "createNodes", "count": 1},
-        {"opcode": "createPods", "count": 1},
-        {"opcode": "createNodes", "count": 1},
         {"opcode": "createPods", "count": 2, "collectMetrics": True},
     ]
-    case = {"name": "changes", "workloadTemplate": steps, "workloads": [{"name": "w"}]}
-    Path("changes.yaml").write_text(json.dumps([case]))
+    case = {"name": "metrics", "workloadTemplate": steps, "workloads": [{"name": "w"}]}
+    case["metricsCollectorConfig"] = {"metrics": {"scheduler_goroutines": []}}
+    Path("metrics.yaml").write_text(json.dumps([case]))
 
     actual_status, ids = judged(*options)
 

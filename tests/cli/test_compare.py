@@ -40,7 +40,8 @@ def test_ends_that_are_alike_end_with_0(scenario: str) -> None:
 def test_ends_that_are_alike_because_a_fault_never_started_end_with_3(scenario: str) -> None:
     file = Path(scenario).with_suffix(".yaml")
     file.write_text(
-        "{apiVersion: kactors.dev/v1, kind: Scenario, topology: {masters: 1, nodes: 1}, "
+        "{apiVersion: kactors.dev/v1, kind: Scenario, "
+        "topology: {masters: 1, nodes: 1, dnsReplicas: 0}, "
         "faults: [{bounce: '@pod:default/app=wbe', at: 1s, for: 1s}], chaos: 3s}"
     )
 

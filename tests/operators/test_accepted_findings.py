@@ -81,6 +81,7 @@ def test_each_accepted_finding_of_a_run_uncovers_the_next():
     assert (result["verdict"], result["warnings"], len(result["failures"])) == ("held", [], 3)
 
 
+@pytest.mark.reports("check-incomplete/accepted")
 def test_an_unchanged_operator_passes_its_baseline_with_a_warning_about_what_a_panic_hides():
     Path("known.json").write_text(json.dumps(perturbed("panic=nil@load remembers")))
 

@@ -54,6 +54,22 @@ def test_an_empty_campaign_says_what_it_lacks():
     )
 
 
+@pytest.mark.reports("workload-not-tested/accepted")
+def test_a_workload_that_fails_without_faults_is_a_finding_and_no_further_gap(monkeypatch):
+    ledger = Ledger(*[print] * 5, Checkpoint(), Runner())
+    faults = FaultCampaign(SimpleNamespace(name="db"), ledger, deque(), [], 1, print)
+    workload, failed = Workload(Scenario(name="db-larger")), []
+    trial = SimpleNamespace(observed=None, outcome=SimpleNamespace(violations=["panic"]))
+    prepared = SimpleNamespace(workload=workload, trial=trial)
+    monkeypatch.setattr(FaultCampaign, "_without_faults", lambda *_, **__: prepared)
+    monkeypatch.setattr(type(faults.runs), "note_failure_without_faults", failed.append)
+
+    faults._prepare(workload, replicas=False)
+
+    assert failed == [prepared]
+    assert judgement_after(warnings=ledger.skipped).exit_status == 0
+
+
 def test_the_reason_for_unjudged_runs_names_their_cause():
     died = Notice("runs-lost", "crash 1: its process was killed")
     waits = Notice("run-not-judged", "db-create: a run was not judged")

@@ -78,8 +78,9 @@ def test_a_slow_operator_works_for_a_resource_that_is_gone() -> None:
 @pytest.mark.usefixtures("deploy", "prompt_operator")
 @pytest.mark.reports("needless-writes")
 def test_work_for_a_resource_that_is_gone_is_a_warning_if_it_needs_no_fault() -> None:
-    _, result = perturbed("goes-on uncached", "--fault=leaders", "--workload=recreate")
+    _, result = perturbed("goes-on uncached", "--fault=crash", "--workload=recreate", "--runs=1")
 
+    assert result["verdict"] == "held"
     assert result["warnings"][-1] == (
         "db-recreate: even without faults, Secret db was created after the last finalizer "
         "of its owner had been removed; change the controller so that it avoids such writes"
@@ -262,11 +263,11 @@ def test_an_error_that_lasts_without_faults_and_streaming_lists_are_named() -> N
     done, result = perturbed("streams", "--runs=1")
 
     assert "manager streams its lists, which are never old: --kubernetes 1.33" in done.stderr
-    warning = result["warnings"][-1]
-    assert warning.endswith(
+    finding = result["notices"][0]["text"]
+    assert finding.endswith(
         "later work may be untested: level=error msg=no binary; correct that error first"
     )
-    assert warning in done.stdout
+    assert (done.exit_code, f"finding: {finding}" in done.stdout) == (1, True)
 
 
 @pytest.mark.slow

@@ -13,7 +13,7 @@ from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import fault_took_effect
 from kactors.operators.command import SavedCampaign
 from kactors.operators.inputs.workloads import Subject
-from kactors.operators.results.acceptance import marked, sightings_in
+from kactors.operators.results.acceptance import marked, read_baseline
 from kactors.operators.results.findings import (
     Circumstances,
     Found,
@@ -350,7 +350,7 @@ def test_ctrl_c_after_the_last_run_does_not_lose_the_result(tmp_path, monkeypatc
     assert (done.exit_code, json.loads(done.stdout)["runs"]) == (0, 1)
 
 
-@pytest.mark.parametrize("end", [{"complete": False}, {"lost": ("it died",)}])
+@pytest.mark.parametrize("end", [{"complete": False}, {"lost": (Notice("runs-lost", "it died"),)}])
 def test_an_early_end_keeps_a_finding_and_prevents_a_pass(end):
     result = attrs.evolve(result_with(LOST), **end)
     assert (verdict(result), verdict(result, "*:crash:*")) == ("violated", "inconclusive")
@@ -377,7 +377,7 @@ def test_strict_mode_allows_accepted_warnings_but_no_outdated_acceptance():
 def test_another_file_is_refused_as_a_baseline(tmp_path, text):
     (tmp_path / "other.json").write_text(text)
     with pytest.raises(InvalidScenario, match="is not a result of `kactors perturb --json"):
-        sightings_in(tmp_path / "other.json")
+        read_baseline(tmp_path / "other.json")
 
 
 def test_experiments_that_a_limit_has_left_are_a_warning():

@@ -83,10 +83,11 @@ def test_the_nodes_and_the_secret_that_a_sample_asks_for_are_supplied():
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("prompt_operator")
+@pytest.mark.reports("setup-changed/supplement")
 def test_an_operator_gets_the_crd_of_another_project_without_which_it_does_not_start():
-    _, result = perturbed("monitors", "--runs=1")
+    done, result = perturbed("monitors", "--runs=1")
 
-    assert result["workloads"] == ["w-create"]
+    assert (done.exit_code, result["workloads"]) == (0, ["w-create"])
     assert "needs ServiceMonitor.monitoring.coreos.com" in result["warnings"][-1]
 
 

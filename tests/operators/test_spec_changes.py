@@ -104,6 +104,7 @@ def test_a_config_map_that_is_read_by_name_is_applied_and_its_absence_is_named()
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("widgets", "prompt_operator")
+@pytest.mark.reports("change-not-judged/drawn")
 def test_a_change_after_which_the_operator_adds_to_the_spec_is_named_and_spoils_no_other():
     manifests = Path("widgets.yaml")
     field = "\n              service:"
@@ -154,11 +155,15 @@ def move_to_kube_system():
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("widgets", "one_node")
+@pytest.mark.reports("change-not-judged")
 def test_an_operator_with_pods_in_kube_system_may_be_waiting_for_them():
     move_to_kube_system()
     _, result = perturbed("pod once remembers", "--fault=spec", "--workload=port-set")
 
     assert "spec: a change is not applied" not in [one["signature"] for one in result["failures"]]
+    accepted = ("--workload=port-set", "--accept=controller-failure")
+    done, result = perturbed("pod once remembers", "--fault=spec", *accepted)
+    assert (done.exit_code, "were not judged, as the operator" in done.stdout) == (3, True)
 
 
 @pytest.mark.slow

@@ -1,6 +1,7 @@
 """kactors repairs nothing of an operator in silence, and tells what was not tested."""
 
 import json
+from pathlib import Path
 
 import pytest
 
@@ -112,3 +113,23 @@ def test_a_broken_manifest_is_a_gap_and_another_file_a_warning(deploy, text, sta
 
     assert notice in [one.id for one in left_out]
     assert judgement_after(warnings=left_out).exit_status == status
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("prompt_operator")
+def test_a_repair_that_the_baseline_has_is_known_and_another_one_fails(deploy):
+    (deploy / "rights.json").write_text(json.dumps(binding("view", account("operator"))))
+    options = ("--deployment=deploy/operator.yaml", *ONE_RUN)
+    _, result = perturbed("", *options)
+    Path("known.json").write_text(json.dumps(result))
+    sample = deploy / "sample.yaml"
+    other = {"metadata": {"name": "other"}}
+    sample.write_text(sample.read_text() + f"---\n{json.dumps(binding('', {}) | other)}")
+
+    _, result = perturbed("", *options, "--baseline=known.json")
+
+    findings = {one["id"]: one["accepted"] for one in result["notices"] if one["kind"] == "finding"}
+    assert findings == {
+        "setup-changed:cluster-admin": True,
+        "setup-changed:omission:ClusterRoleBinding-other": False,
+    }

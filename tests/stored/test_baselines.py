@@ -6,7 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
-from kactors.operators.results.acceptance import sightings_in
+from kactors.operators.results.acceptance import read_baseline as read_campaign
 from kactors.resilience.diagnosis.baseline import Baseline
 from tests.stored.files import each_stored
 
@@ -42,7 +42,7 @@ def test_an_unchanged_chart_passes_against_its_baseline(file):
 
 @each_stored("operator.json")
 def test_the_baseline_of_an_operator_has_its_finding(file):
-    [[sighting]] = sightings_in(file)
+    [[sighting]] = read_campaign(file).failures
     assert (sighting.workload, sighting.pattern) == ("orders-create", "crash")
     assert sighting.damage.endswith("configmaps named orders*")
 

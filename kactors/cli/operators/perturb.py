@@ -20,7 +20,7 @@ from kactors.system.signals import interrupts
 lazy from kactors.faults.names import choose_faults
 lazy from kactors.operators import PATTERNS
 lazy from kactors.operators.command import Target, UnknownWorkload, run_campaign
-lazy from kactors.operators.results.acceptance import marked, sightings_in
+lazy from kactors.operators.results.acceptance import Baseline, marked, read_baseline
 lazy from kactors.operators.results.report import as_html, as_json, as_junit, as_text
 lazy from kactors.programs import ProgramError
 lazy from kactors.programs.python_command import begins_in_interpreter, parse
@@ -129,7 +129,7 @@ def perturb(
     _check_usage(context, search.jobs, subject)
     _check_programs(context, subject)
     with broken_files_end(context):
-        known = sightings_in(baseline) if baseline else ()
+        known = read_baseline(baseline) if baseline else Baseline()
         try:
             saved = run_campaign(
                 Target(**subject),
@@ -145,8 +145,10 @@ def perturb(
         except UnknownWorkload as problem:
             raise click.UsageError(str(problem)) from None
     result = attrs.evolve(saved.result, cpu_s=family_cpu_s() - began_cpu_s)
-    result = marked(result, search.acceptance, known)
-    judgement = result.judgement(saved.left_out, strict=search.strict, acceptance=search.acceptance)
+    result = marked(result, search.acceptance, known.failures)
+    judgement = result.judgement(
+        saved.left_out, strict=search.strict, acceptance=search.acceptance, known_ids=known.ids
+    )
     write_baseline(
         as_json(saved.scenario, search.seed, result, saved.files, judgement),
         search.json_file,

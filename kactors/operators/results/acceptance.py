@@ -4,7 +4,7 @@ import json
 from collections.abc import Sequence
 from itertools import chain, takewhile
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import attrs
 
@@ -22,6 +22,18 @@ _NOT_CHECKED: Final = (
 
 #: The sightings of each finding in the file of ``--baseline``.
 KnownFindings = Sequence[frozenset[Sighting]]
+
+
+class Baseline(NamedTuple):
+    """The findings in the file of ``--baseline``.
+
+    Attributes:
+        failures: those of runs.
+        ids: the ids of all of them, by which the other findings are recognized.
+    """
+
+    failures: KnownFindings = ()
+    ids: frozenset[str] = frozenset()
 
 
 def marked(result: Perturbation, acceptance: Acceptance, baseline: KnownFindings) -> Perturbation:
@@ -74,12 +86,16 @@ def _as_saved(sighting: Sighting) -> Sighting:
     return Sighting._make(map(redact, sighting))
 
 
-def sightings_in(file: Path) -> KnownFindings:
+def read_baseline(file: Path) -> Baseline:
     """Read a baseline; raise `InvalidScenario` if it is another file."""
     try:
         document = json.loads(file.read_bytes())
         failures, _ = document["failures"], document["patterns"]  # other commands have no patterns
-        return [frozenset(Sighting(**one) for one in entry["sightings"]) for entry in failures]
+        notices = document.get("notices", ())  # older files lack them
+        return Baseline(
+            [frozenset(Sighting(**one) for one in entry["sightings"]) for entry in failures],
+            frozenset(notice["id"] for notice in notices if notice["kind"] == "finding"),
+        )
     except ValueError, TypeError, KeyError, RecursionError:
         raise InvalidScenario(
             f"{file} is not a result of `kactors perturb --json FILE` of this version: write it "

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
 from functools import cache
 from typing import Final, NamedTuple
@@ -248,11 +248,13 @@ class Perturbation:
         *,
         strict: bool = False,
         acceptance: Acceptance = NOTHING_ACCEPTED,
+        known_ids: Collection[str] = (),
     ) -> Judgement:
         """Return the verdict of the campaign.
 
         Args:
             left_out: sentences about input that the campaign did not use.
+            known_ids: the ids of the findings in the baseline.
         """
         total = sum(self.plans.values())
         untried = []
@@ -267,12 +269,14 @@ class Perturbation:
             untried = [Notice("runs-left", text, case="limit")]
         known = [group.notice_of(one) for group in self.found for one in group.known]
         known += [notice for group in self.found if group.is_accepted for notice in group.notices]
+        remarks = (*untried, *self.lost, *self.skipped, *left_out, *self.warnings)
+        known += [one for one in remarks if one.kind == "finding" and one.id in known_ids]
         return judge(
             self.coverage,
             findings=[notice for group in self.found for notice in group.notices],
             interrupted=not self.complete,
             lost=len(self.lost),
-            warnings=(*untried, *self.lost, *self.skipped, *left_out, *self.warnings),
+            warnings=remarks,
             strict=strict,
             acceptance=acceptance.plus(Rule(notice.id) for notice in known),
             reports_unused=self.is_exhaustive,
