@@ -393,7 +393,7 @@ def test_a_cron_job_whose_pod_fails_is_a_gap():
 
 @pytest.mark.reports("job-not-finished/diagnosed")
 def test_a_job_that_a_finding_explains_has_to_be_accepted_only_once():
-    pod = POD | {"volumes": [{"name": "a", "secret": {"secretName": "No_Name"}}]}
+    pod = POD | {"volumes": [{"name": "a", "persistentVolumeClaim": {"claimName": "No_Name"}}]}
     job = named("Job", "batch/v1", spec={"template": {"spec": pod}})
     trial = {"failures": [("install", Failure("not-ready", "install", job, "late"))]}
     assert check([*WEB, job], trial=trial, accept=["missing-object"]).judgement.exit_status == 0
@@ -412,7 +412,7 @@ def test_a_scenario_with_a_random_chart_passes():
     scenario = {"apiVersion": "kactors.dev/v1", "kind": "Scenario", "workload": ["app"]}
     goals = [{"always": {"ready": "web"}}]
     write(chart(CONFIG % "{{ randAlpha 9 }}"))
-    write({"shop.yaml": scenario | {"duration": "5s", "goals": goals}})
+    write({"shop.yaml": scenario | {"goals": goals}})
     result = CliRunner().invoke(main, ["run", "shop.yaml"])
     assert result.exit_code == 0, result.output
 

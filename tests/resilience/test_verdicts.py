@@ -160,7 +160,7 @@ def test_a_doubtful_failure_of_helm_has_to_be_accepted():
     trial = {"failures": [("install", Failure("refused", "install", ROLLOUT, "no such kind"))]}
     assert check(trial=trial).judgement.reason == (
         "Helm has failed, perhaps only in the simulation: deploy the release to a real "
-        "test cluster, and if that works, give --accept deployer-failed. The warning "
+        "test cluster, and if that works, give --accept deployer-failed. The gap "
         "with that code has the error"
     )
     assert check(trial=trial, accept=["deployer-failed"]).judgement.verdict == "held"

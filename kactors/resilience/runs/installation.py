@@ -386,7 +386,10 @@ class Installation:
 
 def _first_job(cron_job: Object) -> Object:
     """Return the Job of ``kubectl create job --from``."""
-    metadata = {"name": f"{name_of(cron_job)}-1", "namespace": cron_job["metadata"]["namespace"]}
+    metadata = {
+        "name": f"{name_of(cron_job)}-first",
+        "namespace": cron_job["metadata"]["namespace"],
+    }
     spec = cron_job["spec"]["jobTemplate"]["spec"]
     if cron_job["spec"].get("successfulJobsHistoryLimit") == 0:  # its pods would count for budgets
         spec = spec | {"ttlSecondsAfterFinished": 0}
