@@ -220,13 +220,17 @@ def test_a_deleted_object_is_reported_in_the_file_that_had_it_or_at_the_workload
 @pytest.mark.slow
 def test_the_row_of_a_removed_application_names_its_data():
     store = resource("ConfigMap", "db") | {"apiVersion": "apps/v1", "kind": "StatefulSet"}
-    store["spec"] = {"volumeClaimTemplates": [CLAIM]}
+    policy = {"whenDeleted": "Delete"}
+    store["spec"] = {
+        "volumeClaimTemplates": [CLAIM],
+        "persistentVolumeClaimRetentionPolicy": policy,
+    }
     write_clusters()
     commit({"db/all.yaml": [CLAIM, store], "config/all.yaml": SETTINGS})
     git("rm", "-rq", "db", "config")
     replace("base/kustomization.yaml", "- b/all.yaml\n", "")
     status, entries, _ = survey("--from=HEAD", "--markdown=../summary.md")
-    assert status == 0
+    assert status == 1
     assert "the PVC data and the PVCs of the StatefulSet db" in Path("../summary.md").read_text()
     assert "is unknown" in entries["b@clusters/prod"]["reason"]
     assert "data" not in entries["config"]["reason"]
@@ -237,9 +241,8 @@ def test_an_application_that_is_switched_off_is_removed_although_its_files_stay(
     write_clusters()
     replace("base/kustomization.yaml", "- b/all.yaml\n", "")
     status, entries, result = survey("--from=HEAD")
-    assert (status, entries["b@clusters/prod"]["status"]) == (0, "removed")
+    assert (status, entries["b@clusters/prod"]["status"]) == (3, "removed")  # its chart is absent
     assert "application-removed:b@clusters/prod" in ids_of(result)
-    assert changes("--strict")[0] == 3
 
 
 @pytest.mark.parametrize("rest", ["# switched off", application("other", path="config")])
@@ -308,13 +311,14 @@ def test_a_link_that_leads_to_another_folder_of_a_chart_is_a_change():
 def test_a_link_to_a_manifest_is_one_of_its_folder(files):
     commit({"web/all.yaml": SETTINGS, "shared.txt": resource("ConfigMap"), **files})
     Path("web/link.yaml").symlink_to("../shared.txt")
-    assert changes() == (0, {"web": "without workloads"})
+    # The old kustomization does not build without the link.
+    assert changes("--accept=old-release-not-read") == (0, {"web": "without workloads"})
 
 
 def test_a_file_on_which_flux_may_fail_is_a_change():
     commit({"flux.yaml": flux_kustomization("web", "web"), "web/all.yaml": SETTINGS})
     write({"web/values.yaml": {"replicas": 2}})
-    assert changes() == (0, {"web": "without workloads"})
+    assert changes() == (3, {"web": "without workloads"})
 
 
 @pytest.mark.slow
@@ -495,13 +499,13 @@ def test_only_the_changed_application_is_checked_and_its_old_result_is_the_basel
 
 
 @pytest.mark.slow
-@pytest.mark.reports("old-release-not-read")
 def test_a_change_that_repairs_an_application_is_checked_like_a_new_one():
     commit({"web/kustomization.yaml": {"resources": ["al.yaml"]}, "web/all.yaml": Web().objects})
     replace("web/kustomization.yaml", "al.yaml", "all.yaml")
     status, entries, result = survey("--from=HEAD")
-    assert (status, entries["web"]["verdict"]) == (0, "held")
-    assert "old-release-not-read" in ids_of(result)
+    assert (status, entries["web"]["verdict"]) == (3, "inconclusive")
+    assert ids_of(result) == ["old-release-not-read"]
+    assert changes("--accept=old-release-not-read") == (0, {"web": "checked"})
     assert "kactors-" not in json.dumps(result)
 
 
@@ -509,9 +513,8 @@ def test_a_change_that_repairs_an_application_is_checked_like_a_new_one():
 def test_a_setting_for_a_workload_applies_only_to_its_application(checks):
     write({f"{name}/all.yaml": Web(name).objects for name in ("a", "b")})
     settings = ("--assume=a.start=5s", "--max-outage=b=1m", "--max-lost=c=1%")
-    accepted = ("--accept=no-budget:a", "--accept=events-not-selected")
-    status, entries, result = survey(*settings, *accepted)
-    assert status == 0
+    status, entries, result = survey(*settings, "--accept=no-budget:a")
+    assert status == 3
     assert [(c.assume, c.max_outage) for c, _ in checks] == [(["a.start=5s"], []), ([], ["b=1m"])]
     assert [entry["result"]["warnings"] for entry in entries.values()] == [[], []]
     assert [one.partition(":")[0] for one in ids_of(result)] == ["ignored-input", "unused-accept"]
@@ -528,7 +531,7 @@ def test_an_earlier_result_replaces_the_checks_of_the_old_releases(checks):
 
 @pytest.mark.slow
 def test_an_earlier_result_without_a_verdict_does_not_replace_the_old_release(checks):
-    commit({"web/all.yaml": Web().objects})
+    commit({"web/all.yaml": [*Web().objects, SETTINGS, SETTINGS]})  # the duplicate is a warning
     Path("../main.json").write_text(json.dumps(survey("--strict")[2]))
     replace("web/all.yaml", "web:1", "web:2")
     assert changes("--baseline=../main.json") == (0, {"web": "checked"})
@@ -555,7 +558,7 @@ def test_a_change_does_not_pass_if_a_run_of_the_old_release_is_lost(monkeypatch)
 @pytest.mark.slow
 @pytest.mark.reports("applications-judged")
 def test_an_application_without_a_verdict_keeps_the_repository_from_passing():
-    write({"web/all.yaml": Web().objects})
+    write({"web/all.yaml": [*Web().objects, SETTINGS, SETTINGS]})  # the duplicate is a warning
     status, entries, result = survey("--strict")
     assert (status, entries["web"]["status"]) == (3, "checked")
     reason = entries["web"]["result"]["inconclusive"]
@@ -1022,11 +1025,11 @@ def test_a_name_in_a_comment_or_in_the_deployer_of_another_application_is_no_ref
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("objects", "count"), [(CLAIM, 1), (SETTINGS, 0)])
-def test_the_data_of_a_renamed_kustomization_is_pointed_out(objects, count):
+def test_the_data_of_a_renamed_kustomization_is_a_finding(objects, count):
     commit_cluster(app=[*Web().objects, objects])
     write({"cluster/all.yaml": flux_kustomization("shop", "app")})
     status, _, result = survey("--from=HEAD")
-    assert (status, ids_of(result).count("application-removed:app@cluster")) == (0, count)
+    assert (status, ids_of(result).count("application-removed:app@cluster")) == (count, count)
 
 
 @pytest.mark.slow

@@ -625,9 +625,9 @@ def test_a_renamed_stateful_set_loses_its_disks():
 
 
 @pytest.mark.slow
-def test_an_upgrade_without_a_common_workload_is_inconclusive():
+def test_an_upgrade_without_a_common_workload_fails_for_the_lost_port():
     result = check(Web("site"), "helm-upgrade", old=Web())
-    assert result.judgement.verdict == "inconclusive"
+    assert [finding.code for finding in result.judgement.findings] == ["removed-by-upgrade"]
     assert any("the upgrade removes web" in warning for warning in result.warnings)
 
 
