@@ -104,7 +104,7 @@ def test_a_workload_that_never_comes_up_hides_no_other_and_allows_no_pass():
 def test_a_scenario_whose_only_fault_has_no_effect_is_inconclusive():
     faults = FaultPlan((Cut("n1", "n2", start=At(0), end=For(1)),))
     outcome = attrs.evolve(SMALL, faults=faults).run()
-    waived = Acceptance.of(["missing-evidence:small:fault-took-effect"])
+    waived = Acceptance.of(["missing-evidence:small:fault-took-effect", "fault-without-effect"])
 
     assert outcome.judgement.reason == (
         "none of the faults had an effect: check their targets. Aim them at hosts or "

@@ -52,7 +52,7 @@ SCENARIO = Scenario(
     script=(Apply(deployment("late", 1), at_s=2),),
     faults=FaultPlan((Bounce("annotator", start=At(1), end=For(5)),)),
     goals=(
-        Always("seen before", Seen(), until=1),
+        Always("seen before", Seen(), until=1, baseline=True),
         Eventually("seen in the end", Seen(), after=4),
     ),
     chaos_s=8,

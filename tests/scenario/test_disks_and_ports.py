@@ -65,9 +65,9 @@ def test_a_disk_that_no_container_mounts_does_not_hold_up_a_rollout(more):
 
 
 @pytest.mark.slow
-def test_a_volume_of_the_default_class_on_two_nodes_is_a_warning():
+def test_a_volume_of_the_default_class_on_two_nodes_is_a_gap():
     outcome = with_volume(ROLLOUT)
-    assert outcome.verdict == "held"
+    assert outcome.verdict == "inconclusive"
     (warning,) = outcome.warnings
     assert "PVC default/data was used on two nodes at once" in warning
 

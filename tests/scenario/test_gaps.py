@@ -37,6 +37,19 @@ spec:
   historyLimit: 5
   podChaos: {action: pod-kill, mode: all, selector: {labelSelectors: {app: web}}}
 """
+LOST_ERROR = """
+import asyncio, socket
+
+async def fail():
+    return {}["key"]
+
+async def main():
+    socket.create_connection(("m1", 6443))
+    asyncio.create_task(fail())
+    await asyncio.Event().wait()
+
+asyncio.run(main())
+"""
 STRESS = "---\n{apiVersion: chaos-mesh.org/v1alpha1, kind: StressChaos, spec: {}}"
 
 
@@ -207,6 +220,17 @@ def test_a_paused_leader_of_the_control_plane_is_only_a_warning():
     result = result_of(topology=topology, workload="[]", faults=faults, goals="[]", chaos="25s")
 
     assert result == (0, ["warning not-simulated"])
+
+
+def test_an_unhandled_error_of_a_program_is_a_failure_of_the_run_with_a_replay_file():
+    Path("app.py").write_text(LOST_ERROR)
+    programs = "[python app.py]"
+
+    assert result_of(programs=programs) == (1, ["finding unhandled-error"])
+    (violation,) = json.loads(Path("r.json").read_text())["violations"]
+    assert violation["id"].startswith("unhandled-error:app")
+    assert call("replay", *Path("replays").glob("*.yaml")).exit_code == 1
+    assert result_of(f"--accept={violation['id']}", programs=programs)[0] == 0
 
 
 def test_a_step_that_no_seed_of_a_hunt_has_carried_out_is_a_gap():

@@ -90,7 +90,7 @@ class Born(Predicate):
 
 
 def warnings_of(checker, now_s, **options):
-    return [str(text) for _, text in checker.untested(Moment(now_s), **options)]
+    return [str(text) for _, text in checker.untested(Moment(now_s), **options) if text]
 
 
 NOT_JUDGED = "the goal 'g' was not judged"

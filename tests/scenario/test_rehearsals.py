@@ -141,5 +141,5 @@ def test_a_scenario_and_its_replay_file_import_the_file_beside_it(two_folders, t
 def test_a_step_that_may_fail_and_did_is_shown(two_folders):
     result = CliRunner().invoke(main, ["run", str(two_folders[0])])
 
-    assert result.exit_code == 0
+    assert result.exit_code == 3, "a step about an object that never existed is a gap"
     assert 'failed  Scale absent to 1, as it may: deployments.apps "absent" not' in result.output

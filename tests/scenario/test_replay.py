@@ -9,6 +9,7 @@ import attrs
 import pytest
 
 from kactors.evidence.digest import Checkpoint, DigestEvent
+from kactors.evidence.notice import Notice
 from kactors.faults.injector import Counts
 from kactors.scenario import (
     Always,
@@ -316,7 +317,8 @@ def test_a_run_of_a_campaign_is_a_value(stormy: Path) -> None:
 def test_a_run_of_a_campaign_has_the_warnings_of_its_file(
     stormy: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    loaded = attrs.evolve(load(stormy), warnings=("the chart renders differently each time",))
+    warning = Notice("unrepeatable-chart", "the chart renders differently each time")
+    loaded = attrs.evolve(load(stormy), warnings=(warning,))
     monkeypatch.setattr(seed_runs, "load", lambda *_: loaded)
 
     (held,) = run_file(str(stormy), (0,))

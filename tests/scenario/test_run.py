@@ -249,7 +249,7 @@ def test_an_administrator_does_what_the_script_says() -> None:
     goals = (
         Eventually("rolled over", Ready("web", 3, image="web:2"), after=2),
         Eventually("another", Ready("api"), after=3),
-        Always("it is known", NodesReady(), until=1),
+        Always("it is known", NodesReady(), until=1, baseline=True),
     )
     outcome = outcome_of(script=script, goals=goals, faults=FaultPlan())
     assert outcome.verdict == "held", outcome.violations
@@ -262,7 +262,7 @@ def test_a_step_that_is_not_carried_out_breaks_a_promise() -> None:
     assert outcome.signature == "liveness: step Scale"
     assert '"nobody" not found' in outcome.violations[0].text
     assert outcome.timeline.steps[0].tries > 1
-    assert outcome_of(script=(attrs.evolve(step, may_fail=True),)).verdict == "held"
+    assert outcome_of(script=(attrs.evolve(step, may_fail=True),)).violations == ()
 
 
 def test_what_is_refused_for_good_is_the_scenarios_fault() -> None:

@@ -128,7 +128,7 @@ class SameEnd(EndRecorder):
             self.differences = self.references.differences(self.state)
         if self.references is not None and (self.state is None or self.references.ends[0] is None):
             # A run that had to settle, and has not, passes only if that failure is accepted.
-            case = "accepted" if self.state is None and self.scene.must_settle else ""
+            case = "accepted" if self.scene.must_settle and not converged else ""
             notice = Notice("check-incomplete", _NOT_COMPARED, case=case, check=self.name)
             self.scene.limits_met.append(notice)
         lost = [difference.text for difference in self.differences if difference.topic == "data"]

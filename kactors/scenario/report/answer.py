@@ -11,7 +11,7 @@ from typing import Final
 
 import attrs
 
-from kactors.console.plain_text import listed
+from kactors.console.plain_text import counted, listed
 from kactors.interpreter import classes
 from kactors.scenario.runner.early_goals import SAME_TIME_S, has_seen
 from kactors.scenario.runner.outcome import Outcome, Violation
@@ -230,11 +230,17 @@ def answer_of(outcome: Outcome) -> str:
         more = f" ({count} more {'finding' if count == 1 else 'findings'} below)" if count else ""
         text = _shortened(findings[0].headline) + more
         return text if text.endswith(".") else f"{text}."
+    judgement = outcome.judgement
+    if judgement.remarked_findings:
+        return "The run violated nothing, but its input has a finding."
     if outcome.violations:
         return "Nothing was violated but what is accepted as known."
-    if outcome.verdict != "held":
-        reason = outcome.judgement.reason or "the run was cut short"
-        return f"Nothing was violated, but this is inconclusive, because {reason}."
+    required = (one for evidence in judgement.evidence.values() for one in evidence)
+    if judgement.gaps and not outcome.interrupted and all(one.observed for one in required):
+        gaps = counted(len(judgement.gaps), "gap")
+        return f"{_what_held(outcome)}; this is inconclusive because of {gaps}."
+    if judgement.reason:
+        return f"Nothing was violated, but this is inconclusive, because {judgement.reason}."
     held = _what_held(outcome)
     rows = [row for row in outcome.timeline.availability if row.calls]
     if not rows:

@@ -56,7 +56,7 @@ def draw_campaign(campaign: Campaign, wall_s: float, judgement: Judgement | None
         *([heading("Probes"), *_probe_rows(campaign.probes)] if campaign.probes else []),
     ]
     judgement = judgement or campaign.judgement
-    result = "had no violation" if judgement.verdict == "inconclusive" else "held"
+    result = "had no violation" if judgement.reason or judgement.remarked_findings else "held"
     held = f"{campaign.held} of {campaign.runs} runs {result}"
     if campaign.failures and not campaign.new_failures:
         held = f"No new violation in {counted(campaign.runs, 'run')}"

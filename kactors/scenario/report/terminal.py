@@ -147,7 +147,7 @@ def campaign_lines(campaign: Campaign, wall_s: float, judgement: Judgement) -> I
     counts = f"{counted(campaign.runs, 'run')}: {campaign.held} held, {failed} violated"
     if failed and not judgement.findings:
         counts = f"{judgement.headline} ({counts}, but only as accepted)"
-    elif judgement.verdict == "inconclusive":
+    elif judgement.verdict != "held" and not failed:
         counts = f"{judgement.headline} ({counted(campaign.runs, 'run')}, none violated)"
     yield ("\n".join((counts, *judgement.warning_lines())))
     if campaign.starts:

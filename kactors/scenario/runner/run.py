@@ -393,10 +393,14 @@ class Course:
         """Report what has broken in the user's programs, even if nothing has noticed it."""
         environment = self.environment
         reported = set()
-        for failed in environment.world.simulation.unhandled.assertions():
+        for failed in environment.world.simulation.unhandled.findings():
             signature = f"program: {failed.origin.program} has not handled {failed.kind}"
             at_s = self.clock.seconds(failed.origin.at_ns)
-            environment.object_to(Violation("program", signature, failed.notice, at_s))
+            environment.object_to(
+                Violation(
+                    "program", signature, failed.notice, at_s, names_scenario=failed.is_assertion
+                )
+            )
             reported.add(failed.notice.masked(environment.redactor.mask).id)
         for notice in environment.limits_met:
             if notice.kind == "finding" and notice.id not in reported:

@@ -32,6 +32,7 @@ class Scene:
     def __init__(self):
         self.now_ns, self.core, self.cluster = 0, ["m1"], Mock()
         self.texts, self.limits_met, self.evidence, self.stored = [], [], [], {}
+        self.must_settle = True
         self.truth = Mock(
             on_change=[], writes=0, resources=lambda: REGISTRY, names=lambda: [*self.stored]
         )
