@@ -377,9 +377,9 @@ class World:
                     yield from program.limits()
 
     def _limits_of_hosts(self) -> Iterator[Notice]:
-        for host in self.simulation.hosts.values():
-            # A refusal is an exception, too. A program reports it only if it has caught that.
-            yield from (one for one in host.limits_met if one.fields.get("feature") != "refusal")
+        # A refusal is an exception, too. A program reports it only if it has caught that.
+        limits = self.simulation.unread_limits()
+        return (limit for limit in limits if limit.fields.get("feature") != "refusal")
 
     def __enter__(self) -> Self:
         return self

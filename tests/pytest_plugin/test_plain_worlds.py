@@ -46,9 +46,11 @@ TestStrangers.settings = settings(QUICK, stateful_step_count=10)
 
 
 @pytest.mark.parametrize(
-    ("options", "status", "failed"), [((), 0, 0), (("--kactors-strict",), 3, 3)]
+    ("options", "status", "failed"), [((), 3, 1), (("--kactors-strict",), 3, 3)]
 )
-def test_pytest_lists_the_warnings_and_fails_only_in_strict_mode(pytester, options, status, failed):
+def test_a_written_fault_that_misses_is_a_gap_and_a_drawn_one_a_warning(
+    pytester, options, status, failed
+):
     pytester.makepyfile(TESTS)
     pytester.makeconftest(WITHOUT_LITERALS)
 
@@ -61,7 +63,7 @@ def test_pytest_lists_the_warnings_and_fails_only_in_strict_mode(pytester, optio
     result.stdout.fnmatch_lines(
         [
             "*parts that were not tested*",
-            "  warning: the fault Crash('a', start=At(60)) never started*",
+            "  gap: the fault Crash('a', start=At(60)) never started*",
             "  warning: no fault of the kind Cut ever had an effect*",
             "  warning: no fault of the kind Partition ever had an effect*",
         ]
@@ -87,16 +89,14 @@ def test_it(error):
 """
 
 
-@pytest.mark.parametrize(("options", "failed"), [((), 1), (("--kactors-strict",), 2)])
-def test_unhandled_errors_are_reported_in_a_world_that_is_never_closed(pytester, options, failed):
+def test_unhandled_errors_fail_a_test_whose_world_is_never_closed(pytester):
     pytester.makepyfile(OPEN_WORLDS)
 
-    result = pytester.runpytest_subprocess("-p", "no:randomly", *options)
+    result = pytester.runpytest_subprocess("-p", "no:randomly")
 
-    result.assert_outcomes(passed=3 - failed, failed=failed)
+    result.assert_outcomes(passed=1, failed=2)
     result.stdout.fnmatch_lines(
-        ["  warning: nobody has handled LookupError at *", "    at 0.* s with seed 0:"],
-        consecutive=True,
+        ["E * nobody has handled LookupError at *", "E * at 0.* s with seed 0:"], consecutive=True
     )
 
 

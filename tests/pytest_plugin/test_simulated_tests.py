@@ -55,8 +55,10 @@ def run(pytester, monkeypatch):
         result.outcomes, result.texts = {}, {}
         for case in ET.parse(pytester.path / "junit.xml").iter("testcase"):
             end = next((part for part in case if part.tag != "properties"), None)
-            result.outcomes[case.get("name")] = "passed" if end is None else end.tag
-            result.texts[case.get("name")] = "" if end is None else end.text
+            outcome, text = ("passed", "") if end is None else (end.tag, end.text or "")
+            is_inconclusive = text.startswith("INCONCLUSIVE")
+            result.outcomes[case.get("name")] = "inconclusive" if is_inconclusive else outcome
+            result.texts[case.get("name")] = text
         return result
 
     return run
@@ -64,7 +66,7 @@ def run(pytester, monkeypatch):
 
 def are_as_named(outcomes):
     """Return whether each test has the outcome with which its name begins."""
-    endings = {"passes": "passed", "fails": "failure", "skips": "skipped"}
+    endings = {"passes": "passed", "fails": "failure", "skips": "skipped", "misses": "inconclusive"}
     assert outcomes == {name: endings[name.split("_")[1]] for name in outcomes}
     return bool(outcomes)
 
@@ -388,34 +390,34 @@ def test_threads_in_an_installed_package_that_seems_to_be_under_test_are_a_limit
     source = f"""{FILL_TWICE}
         import other, types
 
-        def test_fails_to_be_conclusive(): fill_twice(other)
+        def test_misses_the_switches(): fill_twice(other)
 
         def test_passes_with_one_thread_there():
             fill_twice(types.SimpleNamespace(fill=lambda cache: cache.__setitem__(slice(1), [1])))
             other.fill([])
     """
-    result = run(source, "--kactors-simulate", "--kactors-strict")
+    result = run(source, "--kactors-simulate")
 
     assert are_as_named(result.outcomes)
     assert result.ret == 3
-    assert "set `kactors_packages = other`" in result.texts["test_fails_to_be_conclusive"]
+    assert "set `kactors_packages = other`" in result.texts["test_misses_the_switches"]
 
 
 UNSIMULATED = """
     import asyncio, ctypes, socket, subprocess, pytest
     from races import seed
 
-    def test_skips_a_process():
+    def test_misses_a_process():
         subprocess.run(["true"])
 
-    def test_skips_a_refusal_that_it_catches():
+    def test_misses_a_refusal_that_it_catches():
         with pytest.raises(OSError):
             subprocess.run(["no such program"])
 
-    def test_skips_a_name_of_the_internet():
+    def test_misses_a_name_of_the_internet():
         socket.getaddrinfo("example.invalid", 80)
 
-    def test_skips_an_address_of_the_internet():
+    def test_misses_an_address_of_the_internet():
         socket.create_connection(("192.0.2.1", 80))
 
     SERVER = socket.create_server(("127.0.0.1", 0))
@@ -424,10 +426,10 @@ UNSIMULATED = """
     def teardown_module():
         SERVER.close()
 
-    def test_skips_a_real_server():
+    def test_misses_a_real_server():
         socket.create_connection(ADDRESS)
 
-    def test_skips_a_crash():
+    def test_misses_a_crash():
         ctypes.CDLL(None).abort()
 
     def test_fails_with_a_later_crash():
@@ -458,7 +460,7 @@ def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
     words = ("--kactors-keep-going", "--doctest-modules", "-p", "no:faulthandler")
     result = run(UNSIMULATED, "--kactors-simulate", *words)
 
-    assert result.outcomes.pop("test_it.test_passes_after_them") == "skipped"
+    assert result.outcomes.pop("test_it.test_passes_after_them") == "inconclusive"
     assert are_as_named(result.outcomes)
     assert "seed 2 was killed by SIGABRT" in result.texts["test_fails_with_a_later_crash"]
     result.stdout.fnmatch_lines_random(
@@ -472,7 +474,7 @@ def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
         ]
     )
     strict = run(UNSIMULATED, "--kactors-simulate", "--kactors-strict", "-k", "process or warning")
-    assert (strict.ret, [*strict.outcomes.values()]) == (3, ["failure", "failure"])
+    assert (strict.ret, [*strict.outcomes.values()]) == (3, ["inconclusive", "inconclusive"])
 
 
 @pytest.mark.slow
@@ -493,7 +495,7 @@ def test_a_test_has_the_name_of_the_machine_but_not_its_processes(run):
                 assert socket.gethostbyaddr(address)[0] == NAME
                 assert socket.getnameinfo((address, 80), 0)[0] == NAME
 
-        def test_skips_its_own_process():
+        def test_misses_its_own_process():
             assert "pytest" in pathlib.Path(f"/proc/{os.getpid()}/cmdline").read_text()
 
         def test_passes_without_its_own_process():
@@ -587,14 +589,14 @@ def test_an_endless_test_ends_the_session_neither_in_virtual_nor_in_real_time(ru
                 await asyncio.sleep(0)
             assert turns < 20_000
 
-        def test_skips_a_loop_in_c():
+        def test_misses_a_loop_in_c():
             sum(range(10**18))
     """
     result = run(source, "--kactors-simulate")
 
     assert are_as_named(result.outcomes)
     assert "await asyncio.Event().wait()" in result.texts["test_fails_with_a_deadlock"]
-    assert "has not ended within 4 s" in result.texts["test_skips_a_loop_in_c"]
+    assert "has not ended within 4 s" in result.texts["test_misses_a_loop_in_c"]
 
 
 @pytest.mark.slow
@@ -817,13 +819,12 @@ def test_a_change_to_a_folder_that_is_not_put_back_is_reported(run):
             return folder
 
         def test_passes_with_reading(folder): list(folder.iterdir())
-        def test_passes_with_writing(folder): (folder / "data").touch()
+        def test_misses_with_writing(folder): (folder / "data").touch()
     """
     result = run(source, "--kactors-simulate", "--kactors-runs=2")
 
     assert are_as_named(result.outcomes)
-    (warning,) = (line for line in result.outlines if "each other's files" in line)
-    assert "test_passes_with_writing:files]" in warning
+    assert re.search("each other's files.*:files]", result.texts["test_misses_with_writing"])
 
 
 @pytest.mark.slow
@@ -843,18 +844,18 @@ def test_a_test_that_needs_an_earlier_time_or_a_real_thread_is_not_simulated(run
         @pytest.fixture(scope="module")
         def issued(): return time.time(), time.monotonic()
 
-        def test_skips_a_date(issued): assert issued[0] <= time.time()
-        def test_skips_an_uptime(issued): assert issued[1] <= time.monotonic()
+        def test_misses_a_date(issued): assert issued[0] <= time.time()
+        def test_misses_an_uptime(issued): assert issued[1] <= time.monotonic()
 
         def test_passes_and_reads_the_clock():
             time.sleep(10)
             readings.append(time.monotonic())
 
-        def test_skips_a_later_reading():
+        def test_misses_a_later_reading():
             asyncio.run(asyncio.sleep(0.5))
             assert 0.5 <= time.monotonic() - readings[0] < 1
 
-        def test_skips_a_job():
+        def test_misses_a_job():
             jobs.put(done := threading.Event())
             assert done.wait(2)
 
@@ -868,9 +869,9 @@ def test_a_test_that_needs_an_earlier_time_or_a_real_thread_is_not_simulated(run
     result = run(source, "--kactors-simulate")
 
     assert are_as_named(result.outcomes)
-    assert "go on from the machine's time" in result.texts["test_skips_a_date"]
-    assert "earlier tests have ended" in result.texts["test_skips_a_later_reading"]
-    assert "waits for the thread 'worker'" in result.texts["test_skips_a_job"]
+    assert "go on from the machine's time" in result.texts["test_misses_a_date"]
+    assert "earlier tests have ended" in result.texts["test_misses_a_later_reading"]
+    assert "waits for the thread 'worker'" in result.texts["test_misses_a_job"]
     assert "does not run here: 'worker'" in result.texts["test_fails_at_any_time"]
     assert "'worker'" not in result.texts["test_fails_with_a_race"]
 
@@ -882,7 +883,7 @@ def test_a_test_that_needs_the_clock_of_time_machine_is_not_simulated(run):
         from unittest.mock import Mock
 
         @time_machine.travel(0, tick=False)
-        def test_skips_a_travel(): assert time.time() == 0
+        def test_misses_a_travel(): assert time.time() == 0
 
         @pytest.fixture
         def travel():
@@ -898,7 +899,7 @@ def test_a_test_that_needs_the_clock_of_time_machine_is_not_simulated(run):
     result = run(source, "--kactors-simulate")
 
     assert are_as_named(result.outcomes)
-    assert "time-machine" in result.texts["test_skips_a_travel"]
+    assert "time-machine" in result.texts["test_misses_a_travel"]
 
 
 @pytest.mark.slow
@@ -913,7 +914,7 @@ def test_a_thread_that_spins_is_not_simulated(run, pytester):
     source = """
         import threading, time
 
-        def test_skips_a_spinning_thread():
+        def test_misses_a_spinning_thread():
             def spin():
                 while not is_done:
                     pass
@@ -1020,7 +1021,7 @@ def test_the_decorator_shares_the_loop_of_fixtures_or_says_that_seeds_share_them
             assert loop is asyncio.get_running_loop()
 
         @simulate
-        async def test_passes_with_a_real_fixture(real):
+        async def test_misses_with_a_real_fixture(real):
             await asyncio.sleep(1000)
 
         @pytest.fixture
@@ -1051,4 +1052,4 @@ def test_the_decorator_shares_the_loop_of_fixtures_or_says_that_seeds_share_them
 
     assert are_as_named(result.outcomes)
     assert "With seed 2" in result.texts["test_fails_beside_actors"]
-    result.stdout.fnmatch_lines(["*real_fixture", "  warning: The fixtures of this test do not *"])
+    result.stdout.fnmatch_lines(["*real_fixture", "  gap: The fixtures of this test do not *"])

@@ -52,10 +52,10 @@ def test_a_failure_has_no_frame_of_kactors_and_both_commands_repeat_its_own_swee
     assert "matches no" not in accepted.stdout
 
 
-def test_the_summary_says_what_was_tested_and_a_strict_run_needs_all_of_it(tmp_path):
+def test_the_summary_says_what_was_tested_and_a_pass_needs_the_core(tmp_path):
     (tmp_path / "test_it.py").write_text(TEST.format(bug="", before=""))
 
-    done = run(tmp_path, "pytest", "-q", "--kactors-runs=6", "--kactors-strict")
+    done = run(tmp_path, "pytest", "-q", "--kactors-runs=6")
 
     assert "The sweep tried 6 of the 48 faults that fit 14 points, with only 6 of" in done.stdout
     assert done.returncode == 3

@@ -190,7 +190,10 @@ class Channel:
         is_idle = self.engine.process.monotonic() - self._unused_since > _IDLE_SECONDS
         if is_idle and not self._calls and self.state is not State.IDLE:
             self.engine.warn_of_missing(
-                "grpc-idle-channels", "leaves a channel unused for 30 minutes", "would reconnect"
+                "grpc-idle-channels",
+                "leaves a channel unused for 30 minutes",
+                "would reconnect",
+                case="assumed",
             )
         self._calls[call := ClientCall(self, method, deadline)] = None
         return call

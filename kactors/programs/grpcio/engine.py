@@ -43,10 +43,13 @@ _VARIABLE: Final = re.compile(
 )
 """The environment variables that change the calls of the original core."""
 _TUNING: Final = re.compile(
-    r"grpc-compression|GRPC_POLL_STRATEGY|GRPC_DNS_RESOLVER|grpc\.(keepalive_|http2\.|"
+    r"grpc-compression|\w+_proxy$|GRPC_POLL_STRATEGY|GRPC_DNS_RESOLVER|grpc\.(keepalive_|http2\.|"
     r"default_compression_|optimization_target|enable_channelz|enable_census)"
 )
-"""Settings for speed or for noticing a dead peer sooner; without them, no bug stays hidden."""
+"""Settings for speed, for the machine's network, or for noticing a dead peer sooner.
+
+Without them, no bug stays hidden.
+"""
 _engines: Final[WeakKeyDictionary[Process, ref[Engine]]] = WeakKeyDictionary()
 
 _USE_REAL_GRPCIO: Final = f"To test it, run the program {AS_EXECUTABLE}."
@@ -102,10 +105,11 @@ class Engine:
             Notice("ignored-input", text, case=case, input=name)
         )
 
-    def warn_of_missing(self, name: str, event: str, reaction: str) -> None:
+    def warn_of_missing(self, name: str, event: str, reaction: str, case: str = "") -> None:
         """Report an event to which grpcio would react in a way that is not simulated."""
         text = f"{event}; grpcio {reaction}, but that is not simulated. {_USE_REAL_GRPCIO}"
-        self.process.sockets.rules.report_limit(Notice("not-simulated", text, feature=name))
+        limit = Notice("not-simulated", text, case=case, feature=name)
+        self.process.sockets.rules.report_limit(limit)
 
     def wall_time(self) -> float:
         """Return the time of the clock by which grpcio expresses deadlines."""

@@ -40,6 +40,7 @@ class Simulation:
         self.kernel = Kernel(seed, **limits)
         self.unhandled = self.kernel.unhandled
         self.hosts: dict[str, SimHost] = {}
+        self._limits_read: set[Notice] = set()
         self._finalizer = weakref.finalize(self, _close_world, self.kernel, self.hosts)
 
     @property
@@ -60,9 +61,18 @@ class Simulation:
 
     @property
     def limits_met(self) -> list[Notice]:
-        """The limits that any host has met (see `SimHost.report_limit`), and unhandled errors."""
+        """The limits that any host has met (see `SimHost.report_limit`), and unhandled errors.
+
+        A world does not warn of the hosts' limits that were read here.
+        """
+        self._limits_read.update(self.unread_limits())
         limits = {text: None for host in self.hosts.values() for text in host.limits_met}
         return [*limits, *(error.notice for error in self.unhandled.so_far())]
+
+    def unread_limits(self) -> list[Notice]:
+        """Return the limits of the hosts that `limits_met` has not shown to anybody."""
+        limits = (limit for host in self.hosts.values() for limit in host.limits_met)
+        return [limit for limit in limits if limit not in self._limits_read]
 
     def add_host(
         self,

@@ -13,6 +13,7 @@ from contextvars import ContextVar
 import grpc
 import pytest
 
+from kactors.evidence.verdict import Coverage, judge
 from kactors.faults import At, For, Partition
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
@@ -353,7 +354,7 @@ def test_a_feature_that_is_not_simulated_is_refused_by_name(run, action, name):
         ({}, {"compression": grpc.Compression.Gzip}, "compression"),
     ],
 )
-def test_a_setting_without_effect_is_a_warning(world, run, of_channel, of_call, name):
+def test_a_setting_without_effect_is_reported(world, run, of_channel, of_call, name):
     assert run(lambda: code_of(grpc.insecure_channel(TARGET, **of_channel), **of_call)) == "OK"
     (warning,) = world.simulation.limits_met
     assert name in warning
@@ -384,9 +385,16 @@ def test_a_proxy_is_a_warning_unless_an_option_disables_it(world, run, is_enable
 
 @pytest.mark.usefixtures("server")
 @pytest.mark.parametrize(
-    ("size", "pause", "warnings"), [(7000, 1799, []), (9000, 0, ["8 KiB"]), (0, 1801, ["30 min"])]
+    ("size", "pause", "words", "status"),
+    [
+        (7000, 1799, [], 0),
+        (9000, 0, ["8 KiB"], 3),
+        pytest.param(0, 1801, ["30 min"], 0, marks=pytest.mark.reports("not-simulated/assumed")),
+    ],
 )
-def test_large_metadata_and_an_idle_channel_are_warnings(world, run, size, pause, warnings):
+def test_large_metadata_are_a_gap_and_an_idle_channel_a_warning(
+    world, run, size, pause, words, status
+):
     def main():
         channel = grpc.insecure_channel(TARGET)
         code_of(channel, metadata=[("k", "x" * size)])
@@ -394,11 +402,12 @@ def test_large_metadata_and_an_idle_channel_are_warnings(world, run, size, pause
         return code_of(channel)
 
     assert run(main) == "OK"
-    for part, text in zip(warnings, world.simulation.limits_met, strict=True):
+    for part, text in zip(words, world.simulation.limits_met, strict=True):
         assert part in text
+    assert judge(Coverage(), warnings=world.simulation.limits_met).exit_status == status
 
 
-def test_a_call_that_grpcio_would_retry_is_a_warning(world, run):
+def test_a_call_that_grpcio_would_retry_is_a_gap(world, run):
     def main():
         server, channel = serve(), grpc.insecure_channel("b:50051")
         code_of(channel)

@@ -152,7 +152,7 @@ def test_a_synchronous_stream_begins_on_the_loop_and_gets_no_callback(ask):
 @pytest.mark.parametrize(
     ("count", "code", "warnings"), [(0, ABORTED, 0), (1, ABORTED, 1), (0, grpc.StatusCode.OK, 1)]
 )
-def test_an_abort_that_may_hang_is_a_warning(world, ask, count, code, warnings):
+def test_an_abort_that_may_hang_is_a_gap(world, ask, count, code, warnings):
     def handle(_, context):
         yield from [b""] * count
         context.abort(code)
@@ -166,7 +166,7 @@ def test_an_abort_that_may_hang_is_a_warning(world, ask, count, code, warnings):
     ("steps", "warnings"),
     [("metadata response", 0), ("response metadata", 1), ("metadata response metadata", 0)],
 )
-def test_initial_metadata_that_may_hang_are_a_warning(world, ask, steps, warnings):
+def test_initial_metadata_that_may_hang_are_a_gap(world, ask, steps, warnings):
     def handle(_, context):
         for step in steps.split():
             if step == "metadata":
@@ -180,7 +180,7 @@ def test_initial_metadata_that_may_hang_are_a_warning(world, ask, steps, warning
 
 
 @pytest.mark.parametrize("excess", [0, 1])
-def test_too_many_calls_at_once_are_a_warning(world, ask, monkeypatch, excess):
+def test_too_many_calls_at_once_are_a_gap(world, ask, monkeypatch, excess):
     monkeypatch.setattr(servers, "_PENDING_CALLS_MAX", 3)
 
     ask(hang, lambda stub, _: asyncio.gather(*(stub(b"") for _ in range(3 + excess))))
@@ -253,7 +253,7 @@ def test_a_cut_upload_sometimes_ends_cleanly_for_a_blocking_handler(run):
 
 
 @pytest.mark.parametrize("writers", [1, 2])
-def test_concurrent_writes_are_a_warning(world, ask, writers):
+def test_concurrent_writes_are_a_gap(world, ask, writers):
     async def client(stub, _):
         call = stub()
         await call.write(b"")
@@ -295,7 +295,7 @@ def test_a_wrong_abort_ends_its_call(ask):
     assert ask(raise_directly).startswith("UNKNOWN Unexpected")
 
 
-def test_long_details_arrive_with_a_warning(world, ask):
+def test_long_details_arrive_with_a_gap(world, ask):
     assert ask(lambda _, context: context.abort(ABORTED, "x" * 9000)).count("x") == 9000
     assert "8 KiB" in str(world.simulation.limits_met)
 
