@@ -21,7 +21,7 @@ def note_open(process: Process, path: Any, mode: str) -> None:
     if process.files.host and not (name.startswith("/") and process.files.host.shares(name)):
         return
     if "w" not in mode and ("r" in mode or "+" in mode) and _written.get(host, {}).get(name):
-        # A function is part of the test, and its shared files are usually the test's records.
+        # A function may keep the records of its test there, which can then read this limit.
         files = process.files.host if process.is_command else None
         report = files.report if files else host.report_limit
         text = (
