@@ -37,7 +37,7 @@ class NotSimulated(ProgramError, NotImplementedError, OSError):
         # Programs catch `OSError` around their connections, and then merely seem to be broken.
         process = current.thread.process if current.thread is not None else None
         if process is not None and process.observer is not None:
-            process.errors.add(self)
+            process.errors.tell_observer(self)
         elif process is not None:
             report_refusal(str(self))
 

@@ -125,6 +125,7 @@ def test_the_policy_of_a_class_applies_unless_the_deployment_has_one(policy, is_
         world.run_for(1)
 
         assert world.hosts["b"].machine.up == is_up
+        assert bool(world.given_up) != is_up
 
 
 class Buffer(Actor):

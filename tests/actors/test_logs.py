@@ -42,6 +42,7 @@ def run_clumsy(kind: str, policy: RestartPolicy) -> None:
     with World(seed=1) as world:
         world.add_host("a").deploy(Clumsy, "worker", policy=policy)
         world.run_for(10)
+        assert bool(world.given_up) != world.hosts["a"].machine.up
 
 
 def summary(caplog: pytest.LogCaptureFixture) -> list[tuple[str, str]]:

@@ -18,12 +18,13 @@ from kactors.testing.sweeps.caller import MissingEvidence, replay_evidence
 
 LACKING = judge(Coverage(runs=0))
 OUTDATED = judge(Coverage(evidence=(replay_evidence(has_struck=False),)))
-WARNED = judge(Coverage(), warnings=[Notice("cut-off", "it was cut off")])
+WARNED = judge(Coverage(), warnings=[Notice("cut-off", "it was cut off", case="limit")])
+GAP = judge(Coverage(), warnings=[Notice("workload-idle", "it did nothing")])
 
 
-def known(**fields):
-    finding = Notice("test-failed", "it broke", **fields)
-    return judge(Coverage(), findings=[finding], acceptance=Acceptance.of(["test-failed"]))
+def known(code, **fields):
+    finding = Notice(code, "it broke", **fields)
+    return judge(Coverage(), findings=[finding], acceptance=Acceptance.of([code]))
 
 
 def report_of(*judgements, when="call", outcome="passed"):
@@ -102,9 +103,20 @@ def test_an_inconclusive_report_has_its_reason_for_people_and_for_a_replay(monke
                 "  warning: it was cut off [cut-off]",
             ],
         ),
-        (known(), ["kactors: accepted findings", "test_it", "  accepted: it broke [test-failed]"]),
         (
-            known(test="it"),
+            GAP,
+            [
+                "kactors: parts that were not tested",
+                "test_it",
+                "  gap: it did nothing [workload-idle]",
+            ],
+        ),
+        (
+            known("deadlock"),
+            ["kactors: accepted findings", "test_it", "  accepted: it broke [deadlock]"],
+        ),
+        (
+            known("test-failed", test="it"),
             [
                 "kactors: what was tested",
                 "test_it: A run with an accepted failure tests nothing after it.",
@@ -159,7 +171,7 @@ def test_a_warning_of_a_world_goes_to_the_call_of_a_test_that_has_passed(
         warnings.simplefilter("always", BytesWarning)
         if is_ignored:
             warnings.simplefilter("ignore", UntestedWarning)
-        next(protocol := verdicts.pytest_runtest_protocol())
+        next(protocol := verdicts.pytest_runtest_protocol(Mock()))
         for category in (UntestedWarning, BytesWarning):
             warnings.warn("idle", category, stacklevel=1)
         reports = [made(verdicts, "setup"), made(verdicts, "call", outcome)]
@@ -167,6 +179,14 @@ def test_a_warning_of_a_world_goes_to_the_call_of_a_test_that_has_passed(
 
     assert [len(report.user_properties) for report in reports] == [0, count]
     assert [other.category for other in others] == [BytesWarning]
+
+
+def test_a_gap_does_not_turn_a_failure_into_an_inconclusive_test(verdicts):
+    verdicts.pending.append(GAP)
+
+    report = made(verdicts, "call", "failed", KeyError())
+
+    assert (report.longrepr, hasattr(report, "kactors_inconclusive")) == (None, False)
 
 
 def test_missing_evidence_makes_a_test_inconclusive_even_if_it_may_fail(verdicts):

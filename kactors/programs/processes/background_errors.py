@@ -51,7 +51,9 @@ _OBSERVER_SECONDS: Final = 0.000_1
 
 
 class BackgroundErrors:
-    """Passes the unhandled errors of a process to its observer, or else to its simulation.
+    """Passes the unhandled errors of a process to its simulation.
+
+    Its observer is told earlier, and also of those that the program may yet read or has a hook for.
 
     Attributes:
         expected: whether the test expects errors, so that none is reported.
@@ -76,7 +78,7 @@ class BackgroundErrors:
         """
         if self.expected or self.process.dead or isinstance(error, _ENDINGS):
             return False
-        return not hooked or self.process.observer is not None or assertion_in(error) is not None
+        return not hooked or assertion_in(error) is not None
 
     def case_of(self, error: BaseException, *, is_of_handler: bool = False) -> str:
         """Return the `Unhandled.case` of an error that is lost.
@@ -100,14 +102,17 @@ class BackgroundErrors:
         case: str = "",
     ) -> None:
         """Report an error that nobody can handle any more."""
+        self.tell_observer(error)
         if not self.counts(error, hooked=hooked):
-            return
-        if self.process.observer is not None:
-            self.process.observer.failed(error)
             return
         case = case or self.case_of(error)
         # The lines of the traceback are in real files.
         outside_of_programs(partial(self._all.add, origin or self.origin(), error, case))
+
+    def tell_observer(self, error: BaseException) -> None:
+        """Pass an error to the observer of the process, if it has one."""
+        if self.process.observer is not None and self.counts(error):
+            self.process.observer.failed(error)
 
     def deadlock(self) -> Unhandled | None:
         """Return the deadlock of the process's threads, if they have one."""
@@ -140,17 +145,19 @@ class BackgroundErrors:
             return
         future._unread = None
         if self.process.observer is not None:
-            if isinstance(future, asyncio.Task):  # a member often keeps its tasks, and never ends
-                future.get_loop().call_later(_OBSERVER_SECONDS, self._tell_observer, future)
-        elif self.counts(error):
+            if not isinstance(future, asyncio.Task):
+                return
+            # A member often keeps its tasks, and never ends.
+            future.get_loop().call_later(_OBSERVER_SECONDS, self._tell_if_unread, future)
+        if self.counts(error):
             future._unread = UnreadError(self, future, error)
             self._all.add_unread(future._unread)
             if asyncio.isfuture(future):
                 _keep_gather_from_reading(future)
 
-    def _tell_observer(self, task: Any) -> None:
+    def _tell_if_unread(self, task: Any) -> None:
         if task._log_traceback:
-            self.add(task._exception)
+            self.tell_observer(task._exception)
 
     def add_from_loop(self, context: dict[str, Any], *, hooked: bool) -> None:
         """Report the error with which the exception handler of a loop is called."""

@@ -34,8 +34,11 @@ def share(monkeypatch):
     return set_share
 
 
-def warnings_of(program):
-    return list(program.host.machine.limits_met)
+def limits_of(program):
+    """Return the limits that a program has met, of which its world then does not warn."""
+    met = list(program.host.machine.limits_met)
+    program.host.machine.limits_met.clear()
+    return met
 
 
 @pytest.mark.slow
@@ -45,9 +48,9 @@ def test_a_program_is_killed_at_its_share_of_the_machine(run, c_program, share, 
 
     modest, greedy = (run(f"{c_program('greedy')} {way} {size}") for size in (12, 400))
 
-    assert (modest.exits[0].status, warnings_of(modest)) == (0, [])
+    assert (modest.exits[0].status, limits_of(modest)) == (0, [])
     assert greedy.exits[0].status == KILLED
-    assert warnings_of(greedy)[0].startswith("The program greedy was OOM-killed at 24 MiB")
+    assert limits_of(greedy)[0].startswith("The program greedy was OOM-killed at 24 MiB")
 
 
 def test_a_variable_sets_the_share_of_the_machine(monkeypatch):
@@ -85,7 +88,7 @@ def test_files_end_at_their_share_of_the_machine(run, c_program, share, argument
     program = run(f"{c_program('greedy')} {arguments}")
 
     assert program.exits[0].status == status
-    assert "at the 16 MiB of this machine's memory" in warnings_of(program)[0]
+    assert "at the 16 MiB of this machine's memory" in limits_of(program)[0]
 
 
 def test_deleted_files_leave_room_for_others(run, c_program, share):
@@ -94,7 +97,7 @@ def test_deleted_files_leave_room_for_others(run, c_program, share):
 
     program = run(f"sh -ec '{'; '.join([once] * 6)}'")
 
-    assert (program.exits[0].status, warnings_of(program)) == (0, [])
+    assert (program.exits[0].status, limits_of(program)) == (0, [])
 
 
 def test_a_program_that_grows_while_the_machine_is_short_is_killed(run, c_program, share):
@@ -103,7 +106,7 @@ def test_a_program_that_grows_while_the_machine_is_short_is_killed(run, c_progra
     program = run(f"{c_program('greedy')} leak 400")
 
     assert program.exits[0].status == KILLED
-    assert "while this machine was short of memory" in warnings_of(program)[0]
+    assert "while this machine was short of memory" in limits_of(program)[0]
 
 
 @pytest.mark.slow
@@ -125,7 +128,7 @@ def test_what_is_not_virtual_is_a_warning(run, c_program):
     program = run(str(c_program("unheld")))
 
     assert program.process.unheld == ["a system call: kcmp"]
-    assert "not simulated (a system call: kcmp)" in warnings_of(program)[0]
+    assert "not simulated (a system call: kcmp)" in limits_of(program)[0]
 
 
 @pytest.mark.slow
@@ -148,7 +151,7 @@ def test_a_port_that_would_be_in_time_wait_is_a_warning(reuses):
         world.call("b", wait_for_end)
         world.run_for(2.0)
 
-        assert ["TIME_WAIT" in warning for warning in warnings_of(program)] == [True] * (not reuses)
+        assert ["TIME_WAIT" in warning for warning in limits_of(program)] == [True] * (not reuses)
 
 
 def test_a_request_that_waits_for_a_stopped_program_can_be_read_right_after_accept():

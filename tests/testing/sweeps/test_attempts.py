@@ -47,7 +47,9 @@ def begun(programs, workload, hosts=None):
                 host.run_program(function, name=f"program{number}")
 
     test = SweptTest(setup, workload, None, 0, 5, 2, 60, 1)
-    runs = Mock(without_faults=lambda delay: Run(test, (), test.new_world(), delay).outcome())
+    runs = Mock(
+        without_faults=lambda delay: Run(test.put_off(delay), (), test.new_world()).outcome()
+    )
     search, world = Sweep(runs, Runner(), Caller(), wants_all=False), test.new_world()
     search.begin(_targets(hosts, ["kill"], world), Run(test, (), world).outcome())
     return search

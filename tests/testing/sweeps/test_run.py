@@ -233,7 +233,7 @@ def test_late_work_is_seen_and_its_fault_is_followed_by_the_calm_with_any_timeou
         times.append(world.time)
 
     test = SweptTest(setup, lambda: None, check, 0, 40, 5, timeout, 1)
-    Run(test, (), test.new_world(), 60).outcome()
+    Run(test.put_off(60), (), test.new_world()).outcome()
     Run(test, (Aim("stop", "late", "send", "late", "ledger", 1),), test.new_world()).outcome()
 
     assert times == pytest.approx([1 + 60 + 5, 20 + 40 + 5], abs=1)
@@ -276,12 +276,13 @@ def test_only_a_kill_asks_for_the_writes_that_had_no_point(fault, reports, monke
     assert reported.call_count == reports
 
 
-def test_a_supervisor_that_has_given_up_is_a_warning():
+def test_a_supervisor_that_has_given_up_is_a_failure_in_the_background():
     test = SweptTest(print, lambda world: world.time, None, 0, 1, 0, 1, 1)
     world = test.new_world()
-    world.given_up.append(("db", "it broke"))
+    world._given_up.append(("db", "it broke"))
 
-    assert [one.id for one in Run(test, (), world).outcome().warnings] == ["supervisor-gave-up:db"]
+    (failure,) = Run(test, (), world).outcome().background
+    assert failure.finding.id == "supervisor-gave-up:db"
 
 
 def test_a_warning_about_what_was_not_tested_is_returned_even_where_warnings_are_errors():

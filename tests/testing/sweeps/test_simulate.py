@@ -138,7 +138,7 @@ def test_a_cancellation_that_leaves_the_test_is_a_failure():
     assert "the test failed, with CancelledError at test_simulate.py" in report
 
 
-def test_an_assertion_in_the_background_fails_and_another_error_warns():
+def test_an_assertion_or_another_error_in_the_background_fails():
     async def in_background(error):
         async def fail():
             raise error
@@ -148,7 +148,7 @@ def test_an_assertion_in_the_background_fails_and_another_error_warns():
 
     tasks = []
     failure_of(lambda: in_background(AssertionError()))
-    with pytest.warns(UntestedWarning, match="nobody has handled KeyError"):
+    with pytest.raises(AssertionError, match="nobody has handled KeyError"):
         simulate(seeds=2)(in_background)(KeyError())
 
 
@@ -280,14 +280,14 @@ def test_an_accepted_error_hides_no_other_of_its_run(test, replay):
         simulate(seeds=1, replay=replay)(test)()
 
 
-def test_an_accepted_error_hides_no_warning_about_the_background():
+def test_an_accepted_error_hides_no_error_in_the_background():
     async def test():
         asyncio.get_running_loop().call_soon(int, "hidden")
         await asyncio.sleep(1)
         raise KeyError
 
     known = Acceptance.of(["test-failed"])
-    with called_with(acceptance=known), pytest.warns(UntestedWarning, match="hidden"):
+    with called_with(acceptance=known), pytest.raises(AssertionError, match="hidden"):
         simulate(seeds=1)(test)()
 
 

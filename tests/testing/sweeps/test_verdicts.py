@@ -36,6 +36,7 @@ from tests.testing.sweeps import ledger
 POINTS = tuple(Event(0, "db", "", "write", "", "disk", number) for number in (1, 2))
 CALM = Outcome(events=POINTS)
 GAVE_UP = Outcome(gave_up=Notice("workload-gave-up", "OSError"), is_checked=False)
+CHECKED_ANYWAY = Outcome(gave_up=Notice("workload-gave-up", "OSError", case="checked"))
 KNOWN = Acceptance.of(["test-failed:known"])
 
 
@@ -55,7 +56,7 @@ def swept(outcomes, calm=CALM, acceptance=KNOWN, **options):
             any(map(add, zip(range(total), left, strict=False)))
 
     caller = Caller(acceptance=acceptance, **options)
-    runs = SimpleNamespace(test=SimpleNamespace(stall=1, token=str))
+    runs = SimpleNamespace(test=SweptTest(print, print, None, 0, 1, 1, 1, 1))
     runs.without_faults = Mock(return_value=calm)
     search = Sweep(runs, Given(), caller, wants_all=True)
     search.begin(Targets(["kill"], ["db"], ["db"], []), calm)
@@ -70,7 +71,8 @@ def swept(outcomes, calm=CALM, acceptance=KNOWN, **options):
         ([], "INCONCLUSIVE: no fault took effect; the sweep tried 0 of the 2 faults"),
         ([Outcome(missed=True)], "INCONCLUSIVE: no fault took effect"),
         ([GAVE_UP, GAVE_UP], "INCONCLUSIVE: no run with a fault was checked"),
-        ([GAVE_UP, Outcome()], "held"),
+        ([GAVE_UP, Outcome()], "INCONCLUSIVE: there are gaps"),
+        ([CHECKED_ANYWAY, Outcome()], "held"),
         ([Outcome()], "held"),
         ([failed("known"), Outcome()], "held"),
         ([failed("known", is_checked=False)], "INCONCLUSIVE: no run with a fault was checked"),
