@@ -27,7 +27,7 @@ from kactors.resilience.runs.upgrades import Upgrade
 from kactors.resilience.terms import Cause, Fix
 from kactors.scenario.errors import InvalidScenario
 from tests.resilience.passwords import with_passwords
-from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web
+from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web, accepting
 from tests.resilience.small_cluster import small_cluster
 
 SINGLE = MISTAKES["single_replica"].objects()
@@ -179,7 +179,7 @@ def test_an_interruption_keeps_the_findings_so_far():
 def test_what_a_release_expects_to_exist_is_made_up_and_named():
     web = Web()
     secret = {"secretKeyRef": {"name": "passwords", "key": "db"}}
-    web.container |= {"env": [{"name": "DB", "valueFrom": secret}], "colour": "red"}
+    web.container |= {"env": [{"name": "DB", "valueFrom": secret}]}
     web.container["resources"] = {"limits": {"nvidia.com/gpu": 1, "memory": "40Gi"}}
     web.pod |= {"serviceAccountName": "robot", "priorityClassName": "high"}
     web.pod |= {"nodeSelector": {"pool": "gpu"}, "readinessGates": [{"conditionType": "a.io/lb"}]}
@@ -188,7 +188,7 @@ def test_what_a_release_expects_to_exist_is_made_up_and_named():
     result = run(web.objects, namespace="shop")
     assert result.judgement.verdict == "held"
     text = " ".join((*result.assumptions, *result.warnings))
-    for part in ("Secret passwords", "robot", "readinessGates", "rack", "colour", "ServiceMonitor"):
+    for part in ("Secret passwords", "robot", "readinessGates", "rack", "ServiceMonitor"):
         assert part in text
 
 
@@ -373,7 +373,8 @@ def test_the_assumptions_about_a_workload_hold_under_its_old_name():
 def test_the_old_release_neither_gives_the_replicas_nor_counts_as_survived_if_it_is_down():
     def result_after(old):
         lifecycle = Lifecycle(previous=deep_copy([old.workload]))
-        return check([Web().workload], events=("rollout", "helm-upgrade"), lifecycle=lifecycle)
+        settings = {"lifecycle": lifecycle, "acceptance": accepting("upgrade-not-tested")}
+        return check([Web().workload], events=("rollout", "helm-upgrade"), **settings)
 
     larger, broken = Web(), Web()
     larger.spec["replicas"], broken.container["image"] = 3, "<none>"

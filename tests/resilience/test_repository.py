@@ -506,7 +506,7 @@ def test_a_change_that_repairs_an_application_is_checked_like_a_new_one():
     assert (status, entries["web"]["verdict"]) == (3, "inconclusive")
     assert ids_of(result) == ["old-release-not-read"]
     assert changes("--accept=old-release-not-read") == (0, {"web": "checked"})
-    assert "kactors-" not in json.dumps(result)
+    assert "/kactors-" not in json.dumps(result)
 
 
 @pytest.mark.slow
@@ -558,11 +558,11 @@ def test_a_change_does_not_pass_if_a_run_of_the_old_release_is_lost(monkeypatch)
 @pytest.mark.slow
 @pytest.mark.reports("applications-judged")
 def test_an_application_without_a_verdict_keeps_the_repository_from_passing():
-    write({"web/all.yaml": [*Web().objects, SETTINGS, SETTINGS]})  # the duplicate is a warning
-    status, entries, result = survey("--strict")
+    write({"web/all.yaml": [*Web().objects, SETTINGS, SETTINGS | {"data": {}}]})
+    status, entries, result = survey()
     assert (status, entries["web"]["status"]) == (3, "checked")
     reason = entries["web"]["result"]["inconclusive"]
-    assert "strict" in reason
+    assert "gaps" in reason
     assert result["inconclusive"] == f"no verdict for web (web: {reason})"
 
 

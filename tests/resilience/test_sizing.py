@@ -162,13 +162,13 @@ def test_the_sample_of_a_large_dump_has_room_for_twice_the_replicas(cpu, key, co
 
 @pytest.mark.slow
 @small_cluster()
-def test_a_daemon_set_that_suits_no_node_of_a_dump_is_a_warning():
+def test_a_daemon_set_that_suits_no_node_of_a_dump_is_a_gap():
     web, agent = Web(), Web("agent")
     agent.as_kind("DaemonSet")
     agent.pod["nodeSelector"] = {OS: "windows"}
     check = Check(events=("rollout",), fixes=False, dump=dump_of({ZONE: "a"}, {ZONE: "b"}))
     judgement = check.run([*web.objects, agent.workload]).judgement
-    assert judgement.verdict == "held"
+    assert judgement.verdict == "inconclusive"
     advice = "give it a replica, or a node that it may run on"
     assert f"agent was not tested, because it has no pods: {advice}" in judgement.warnings
 
