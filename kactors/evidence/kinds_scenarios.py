@@ -30,6 +30,7 @@ ROWS = {
     "not-settled": "finding",
     "not-simulated/leaders": "warning",
     "nothing-served": "gap",
+    "nothing-served/unrecorded": "warning",
     "other-failure": "warning",
     "program-idle": "gap",
     "runs-differ": "finding",

@@ -66,7 +66,7 @@ def test_a_gap_is_directly_below_the_verdict_and_in_every_format():
 
 @pytest.mark.slow
 def test_strict_makes_a_warning_inconclusive():
-    done = call("run", file(MISSPELT), "--strict", "--junit", "r.xml")
+    done = call("run", file(QUICK_LINES), "--accept=fixed", "--strict", "--junit", "r.xml")
 
     assert done.exit_code == 3
     assert "strict" in ET.parse("r.xml").find(".//error").get("message")

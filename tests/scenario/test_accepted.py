@@ -78,6 +78,7 @@ def test_a_violation_survives_a_run_that_is_cut_off_afterwards():
     assert invoke("run shop.py --keep-going")[:2] == (1, {EARLY: False})
 
 
+@pytest.mark.reports("cut-off")
 def test_a_run_that_its_time_limit_ends_is_inconclusive():
     status, _, body = invoke("run shop.py --max-time=0")
 

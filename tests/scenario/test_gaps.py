@@ -76,13 +76,14 @@ def with_container(fields):
     return {"workload": f"[{{deployment: web, container: {{{fields}}}}}]"}
 
 
-def gap(code, parts):
-    return pytest.param(parts, (3, [f"gap {code}"]), id=code, marks=pytest.mark.reports(code))
+def gap(reports, parts):
+    (code,) = reports.args
+    return pytest.param(parts, (3, [f"gap {code}"]), id=code, marks=reports)
 
 
-def warning(row, parts):
-    expected = (0, [f"warning {row.partition('/')[0]}"])
-    return pytest.param(parts, expected, id=row, marks=pytest.mark.reports(row))
+def warning(reports, parts):
+    (row,) = reports.args
+    return pytest.param(parts, (0, [f"warning {row.partition('/')[0]}"]), id=row, marks=reports)
 
 
 PROBE = "ports: [{containerPort: 80}], readinessProbe: {httpGet: {port: 8081}}"
@@ -99,49 +100,67 @@ SAVED = "{seed: 0, build: an-earlier-one}"
             (1, ["finding goal-violated"]),
             id="the goal as it was meant",
         ),
-        gap("goal-unmatched", with_goal("{always: {restarts: wbe}}")),
-        gap("goal-decided-early", with_goal("{eventually: {running: web, pods: 1}, within: 8s}")),
-        gap("goal-cut-short", with_goal("{always: nodesReady, until: 1000h}")),
+        gap(pytest.mark.reports("goal-unmatched"), with_goal("{always: {restarts: wbe}}")),
         gap(
-            "goal-ambiguous",
+            pytest.mark.reports("goal-decided-early"),
+            with_goal("{eventually: {running: web, pods: 1}, within: 8s}"),
+        ),
+        gap(pytest.mark.reports("goal-cut-short"), with_goal("{always: nodesReady, until: 1000h}")),
+        gap(
+            pytest.mark.reports("goal-ambiguous"),
             {"workload": "[{deployment: web}, {statefulSet: web}]"}
             | with_goal("{eventually: {running: web, pods: 2}, after: 5s}"),
         ),
         gap(
-            "goal-not-judged",
+            pytest.mark.reports("goal-not-judged"),
             {"budget": "beyond", "converge": "3s"}
             | with_goal("{eventually: {running: web, pods: 9}, after: 5s}"),
         ),
-        gap("fault-never-started", {"faults": f"[{BOUNCE}, {BOUNCE.replace('=web', '=wbe')}]"}),
         gap(
-            "fault-without-effect",
+            pytest.mark.reports("fault-never-started"),
+            {"faults": f"[{BOUNCE}, {BOUNCE.replace('=web', '=wbe')}]"},
+        ),
+        gap(
+            pytest.mark.reports("fault-without-effect"),
             {"faults": "[{bounce: n1, at: 1s, for: 3s}, {isolate: n1, at: 2s, for: 1s}]"},
         ),
         warning(
-            "fault-never-started/drawn",
+            pytest.mark.reports("fault-never-started/drawn"),
             {"faults": f"[{BOUNCE}, {{restart: n1, at: 1s}}]", "replay": SAVED},
         ),
         warning(
-            "fault-milder-than-real/drawn",
+            pytest.mark.reports("fault-milder-than-real/drawn"),
             {"faults": '[{loss: ["*", "*", 50%], at: 0s, for: 4s}]', "replay": SAVED},
         ),
-        gap("fault-milder-than-real", {"faults": '[{loss: ["*", "*", 50%], at: 0s, for: 4s}]'}),
-        gap("step-unfinished", STUCK_DRAIN),
-        warning("step-unfinished/drawn", STUCK_DRAIN | {"faults": STORM}),
-        gap("ignored-input", {"workload": "[{deployment: web, behaviour: {ready-seconds: 1}}]"}),
-        gap("step-unmatched", {"script": "[{delete: wbe, at: 1s}]"}),
-        gap("nothing-served", {"calls": "[wbe]"}),
-        gap("scenario-empty", {"faults": "[]", "goals": "[]"}),
-        gap("undeclared-port", with_container(PROBE)),
-        warning("undeclared-port/configured", with_container(f"{PROBE}, args: [--health=:8081]")),
         gap(
-            "hook-duration-guessed",
+            pytest.mark.reports("fault-milder-than-real"),
+            {"faults": '[{loss: ["*", "*", 50%], at: 0s, for: 4s}]'},
+        ),
+        gap(pytest.mark.reports("step-unfinished"), STUCK_DRAIN),
+        warning(pytest.mark.reports("step-unfinished/drawn"), STUCK_DRAIN | {"faults": STORM}),
+        gap(
+            pytest.mark.reports("ignored-input"),
+            {"workload": "[{deployment: web, behaviour: {ready-seconds: 1}}]"},
+        ),
+        gap(pytest.mark.reports("step-unmatched"), {"script": "[{delete: wbe, at: 1s}]"}),
+        gap(pytest.mark.reports("nothing-served"), {"calls": "[wbe]"}),
+        gap(pytest.mark.reports("scenario-empty"), {"faults": "[]", "goals": "[]"}),
+        gap(pytest.mark.reports("undeclared-port"), with_container(PROBE)),
+        warning(
+            pytest.mark.reports("undeclared-port/configured"),
+            with_container(f"{PROBE}, args: [--health=:8081]"),
+        ),
+        gap(
+            pytest.mark.reports("hook-duration-guessed"),
             with_container(HOOK)
             | {"script": "[{scale: web, replicas: 0, at: 0s}]", "faults": "[]"},
         ),
-        warning("hook-duration-guessed/unused", with_container(HOOK) | {"faults": "[]"}),
+        warning(
+            pytest.mark.reports("hook-duration-guessed/unused"),
+            with_container(HOOK) | {"faults": "[]"},
+        ),
         gap(
-            "ignored-input",
+            pytest.mark.reports("ignored-input"),
             {"workload": "[{deployment: web, image: a, containers: [{name: b, image: b}]}]"},
         ),
     ],

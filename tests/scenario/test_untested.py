@@ -1,6 +1,7 @@
 """Whatever a scenario aims at something that does not exist gives an error or a gap."""
 
 import inspect
+import socket
 
 import attrs
 import pytest
@@ -382,6 +383,18 @@ def test_a_client_that_is_always_refused_is_a_gap():
     (warning,) = quick(clients=Clients(unwelcome)).run().warnings
 
     assert "`unwelcome` recorded only refused or unanswered operations" in warning
+
+
+def asserting(history):
+    """Check a connection, and record nothing."""
+    history.wait_until_settled()
+    socket.create_connection(("web", 80)).close()
+
+
+@pytest.mark.slow
+@pytest.mark.reports("nothing-served/unrecorded")
+def test_a_client_that_makes_calls_needs_no_history():
+    assert quick(clients=Clients(asserting)).run().verdict == "held"
 
 
 def unheard(history):

@@ -143,28 +143,34 @@ def _has_struck(missed: WithoutEffect, known: KnownObjects) -> bool:
 
 
 def _untested_faults(environment: RunEnvironment, missed: Sequence[WithoutEffect]) -> Untested:
+    """Yield a gap for each such fault; a warning if another of its group had an effect."""
     faults = [fault for injector in environment.injectors for fault in injector.plan]
-    reasons = {
-        fault: ("fault-without-effect", reason)
+    gaps = {
+        fault: _without_effect(fault, reason)
         for injector in environment.injectors
         for fault, reason in injector.mistaken().items()
     }
     for entry in worth_a_warning(missed, faults):
+        fault = entry.fault
         if _has_struck(entry, environment.known):
-            reason = f"had no effect: it began, but {why_no_effect(entry.fault)}"
-            reasons[entry.fault] = "fault-without-effect", reason
+            reason = f"had no effect: it began, but {why_no_effect(fault)}"
+            gaps[fault] = _without_effect(fault, reason)
         else:
-            reason = f"never started: {_why_never_started(environment, entry)}"
-            reasons[entry.fault] = "fault-never-started", reason
-    effective = {fault for fault in faults if fault not in reasons}
+            reason = _why_never_started(environment, entry)
+            text = f"the fault {fault_text(fault)} never started: {reason}"
+            gaps[fault] = Notice("fault-never-started", text, fault=fault_name(fault))
+    effective = {fault for fault in faults if fault not in gaps}
     scenario = environment.scenario
     groups = (faults,) if scenario.is_saved else scenario.fault_groups
     in_tested_group = {fault for group in groups if effective & {*group} for fault in group}
-    for fault, (code, reason) in reasons.items():
+    for fault, gap in gaps.items():
         is_excused = fault in in_tested_group and not _seems_misspelt(fault, environment)
-        text = f"the fault {fault_text(fault)} {reason}"
-        notice = Notice(code, text, case="drawn" if is_excused else "", fault=fault_name(fault))
-        yield f"fault {fault.key}", notice
+        yield f"fault {fault.key}", gap.in_case("drawn") if is_excused else gap
+
+
+def _without_effect(fault: Fault, reason: str) -> Notice:
+    text = f"the fault {fault_text(fault)} {reason}"
+    return Notice("fault-without-effect", text, fault=fault_name(fault))
 
 
 def _seems_misspelt(fault: Fault, environment: RunEnvironment) -> bool:
@@ -386,7 +392,10 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
                 f"the client `{name}` recorded {problem}, so its history was not checked: "
                 "check the address that it uses, and that it records its operations"
             )
-            yield f"client {name}", Notice("nothing-served", text, client=name)
+            # A client may make its calls without a history, and check the answers by itself.
+            stacks = (environment.world.network.tcp.stack(one.name) for one in histories)
+            case = "unrecorded" if not operations and any(one.segments for one in stacks) else ""
+            yield f"client {name}", Notice("nothing-served", text, case=case, client=name)
 
 
 def _untested_routes(environment: RunEnvironment) -> Untested:
