@@ -1,9 +1,11 @@
 """Import of histories in various formats, with automatic detection of the format and the model."""
 
 import re
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from difflib import get_close_matches
 from itertools import chain, count, filterfalse, pairwise
+from math import inf
 from typing import IO, Any, Final
 
 import attrs
@@ -99,7 +101,7 @@ def _read(lines: Iterator[str], model: str) -> AnyHistory:
             f"these fields of Input and Output are ignored: {', '.join(sorted(ignored))}. "
             "No action is needed if the answers do not depend on them"
         )
-        return _with_warning(history, "ignored-fields", warning) if ignored else history
+        return _with_note(history, "ignored-fields", warning, "harmless") if ignored else history
     readers = {"json": json_events, "edn": edn_events, "log": log_events}
     name = "a log of Jepsen's" if format_name == "log" else f"events in {format_name.upper()}"
     events = list(readers[format_name](_numbered_lines(whole)))
@@ -108,21 +110,20 @@ def _read(lines: Iterator[str], model: str) -> AnyHistory:
     calls = list(invocations(events))
     history = history_of(name, calls, model)
     if history.model == "lease" and all(event.time_ns is None for event in events):
-        history = _with_warning(
-            history, "no-times", "no lease expires: give each event a time in nanoseconds"
-        )
+        text = "no lease expires: give each event a time in nanoseconds, or give --model lock"
+        history = _with_note(history, "no-times", text)
     if begun := [call.invoke.line for call in calls if call.end is None]:
         warning = (
             f"operations without an end count as unknown: {len(begun):,} of {len(calls):,}, the "
             f"first in line {begun[0]}; check whether the file is cut off or damaged"
         )
-        return _with_warning(history, "unfinished-operations", warning)
+        return _with_note(history, "unfinished-operations", warning, "harmless")
     return history
 
 
-def _with_warning(history: AnyHistory, topic: str, text: str) -> AnyHistory:
-    warning = Notice("history-note", text, topic=topic)
-    return attrs.evolve(history, warnings=(*history.warnings, warning))
+def _with_note(history: AnyHistory, topic: str, text: str, case: str = "") -> AnyHistory:
+    note = Notice("history-note", text, case=case, topic=topic)
+    return attrs.evolve(history, warnings=(*history.warnings, note))
 
 
 def _lines_of_list(lines: list[str]) -> list[str]:
@@ -288,7 +289,11 @@ def history_of(name: str, invocations: list[Invocation], model: str = "") -> Any
 
 
 def _with_initial_value(history: AnyHistory, initial: int | str) -> AnyHistory:
-    """Return a history that begins with writes of an initial value, or has a warning why not."""
+    """Return a history that begins with writes of an initial value.
+
+    Raises:
+        ValueError: its model has no such value.
+    """
     operations, warnings = history.operations, history.warnings
     names = dict.fromkeys(op.action.key for op in operations if isinstance(op.action, Call))
     actions: list[Put | Call]
@@ -298,22 +303,16 @@ def _with_initial_value(history: AnyHistory, initial: int | str) -> AnyHistory:
         if history.format != "operations":  # there null means absent, and not unknown
             operations = [*filterfalse(_is_ignored_by_knossos, operations)]
         if ignored := len(history.operations) - len(operations):
-            warning = (
-                "with --initial, reads of null and failed cas operations are ignored, as in "
-                f"Knossos: {ignored:,} of {len(history.operations):,} operations; to have them "
-                "checked, leave out --initial and begin the history with a write"
-            )
-            warnings += (Notice("history-note", warning, topic="ignored-operations"),)
+            warnings += (_ignored_operations(history.operations, ignored),)
     elif history.model == "append":
         actions = [Call("put", initial, name) for name in names]
     elif history.model == "counter" and isinstance(initial, int):
         actions = [Call("add", initial, name) for name in ([None] if None in names else names)]
     else:
-        warning = (
+        raise ValueError(
             "--initial has no effect: it is for registers, texts, and a counter's integer. "
             "Leave the option out"
         )
-        return _with_warning(history, "initial-without-effect", warning)
     first = min((operation.call_ns for operation in operations), default=0)
     writes = [
         Operation(client="initial", action=action, call_ns=first - 2, return_ns=first - 1)
@@ -328,6 +327,39 @@ def _with_initial_value(history: AnyHistory, initial: int | str) -> AnyHistory:
     return attrs.evolve(
         history, operations=[*writes, *operations], initial_writes=len(writes), warnings=warnings
     )
+
+
+def _ignored_operations(operations: Sequence[Operation], count: int) -> Notice:
+    """Return the notice about what ``--initial`` leaves out; a gap if that may be a lost write."""
+    text = (
+        "with --initial, reads of null and failed cas operations are ignored, as in Knossos: "
+        f"{count:,} of {len(operations):,} operations"
+    )
+    case = "harmless"
+    if late := _late_reads_of_null(operations):
+        text += f", of which {late:,} read null after a write, as if it were lost"
+        case = ""
+    text += "; to have them checked, leave out --initial and begin the history with a write"
+    return Notice("history-note", text, case=case, topic="ignored-operations")
+
+
+def _late_reads_of_null(operations: Sequence[Operation]) -> int:
+    """Count the reads of null that began when their register was known to have a value."""
+    set_ns: dict[object, float] = defaultdict(lambda: inf)
+    reads: list[tuple[object, int]] = []
+    for operation in operations:
+        action = operation.action
+        if (
+            operation.return_ns is None
+            or operation.error
+            or not isinstance(action, Get | Put | Cas)
+        ):
+            continue
+        if not _is_ignored_by_knossos(operation):
+            set_ns[action.key] = min(set_ns[action.key], operation.return_ns)
+        elif isinstance(action, Get):
+            reads.append((action.key, operation.call_ns))
+    return sum(set_ns[key] < call_ns for key, call_ns in reads)
 
 
 def _is_ignored_by_knossos(operation: Operation) -> bool:

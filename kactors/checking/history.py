@@ -110,7 +110,9 @@ def _parse_operation(line: dict[str, Json], warnings: set[Notice] | None) -> Ope
                 "an error whose 'return' is null counts as an unknown outcome; earlier versions of "
                 "`kactors store` wrote refusals in this way, so record such a history again"
             )
-            warnings.add(Notice("history-note", text, topic="error-without-return"))
+            warnings.add(
+                Notice("history-note", text, case="harmless", topic="error-without-return")
+            )
     elif returned is not None and (reason := line.get("error")):
         error = fields.text(line, "error") if isinstance(reason, str) else fields.show(reason)
     if returned is None and result is not None:

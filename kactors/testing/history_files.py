@@ -136,7 +136,8 @@ class HistoryCheck:
 
         Raises:
             CannotLoad: the model does not exist.
-            MalformedHistory, TypeError, ValueError: the file is no history for the model.
+            MalformedHistory, TypeError, ValueError: the file is no history for the model, or an
+                option has no effect on it.
         """
         began, runner = time.perf_counter(), self.runner
         loaded: AnyHistory | None = None
@@ -149,6 +150,7 @@ class HistoryCheck:
                 model = _model_of(self.model)
                 with paused_collector():  # what is raised in its callbacks is lost, and printed
                     loaded = read_any_history(history, self.model, _number_or_text(self.initial))
+            self._check_options(loaded)
             runner.grace_s = _GRACE_S
             may_go_on = bool(runner.acceptance.rules)
             with runner.enforced():
@@ -203,10 +205,12 @@ class HistoryCheck:
         if history and answer.is_decided and not _is_custom(self.model):
             can_fail = bool(answer.findings) or _has_reads(history)
             evidence.append(Evidence("read-answered", _NO_READS, can_fail, can_be_waived=True))
-        notes = [
-            Notice("history-note", text, topic=f"{name}-without-effect")
-            for name, text in self._options_without_effect(history, answer)
-        ]
+        notes = []
+        if self.report_name and answer.page is None:
+            text = f"{self.report_name} was not written, because the check ended before its result"
+            notes.append(
+                Notice("history-note", text, case="harmless", topic="report-without-effect")
+            )
         if answer.body.get("only_by_parts"):
             notes.append(Notice("history-note", _ONLY_BY_PARTS, topic="order-between-keys"))
         notes += history_limits(filter(self.runner.acceptance.accepts, answer.findings))
@@ -218,26 +222,18 @@ class HistoryCheck:
             interrupted=self.runner.interrupted,
         )
 
-    def _options_without_effect(
-        self, history: AnyHistory | None, answer: Answer
-    ) -> Iterator[tuple[str, str]]:
-        """Yield the name of each such option, with a warning."""
-        if self.report_name and answer.page is None:
-            text = f"{self.report_name} was not written: there is nothing to draw"
-            yield "report", f"{text}. Leave out --report for this history"
-        if history and history.transactions:
-            reason = "has no effect: the transactions are checked for their isolation level"
-            if self.model:
-                text = f"--model {self.model} {reason}, except with --model register"
-                yield "model", f"{text}. Leave the option out"
-            if "max_steps" in self.given:
-                yield (
-                    "max-steps",
-                    f"--max-steps {reason}, which needs no search. Leave the option out",
-                )
-        elif history and "isolation" in self.given:
-            text = "--isolation has no effect: this history is checked for linearizability"
-            yield "isolation", f"{text}. Leave the option out"
+    def _check_options(self, history: AnyHistory) -> None:
+        """Raise `ValueError` for an option that has no effect on a history."""
+        reason = "the transactions are checked for their isolation level"
+        if history.transactions and self.model:
+            problem = f"--model {self.model} has no effect: {reason}, except with --model register"
+        elif history.transactions and "max_steps" in self.given:
+            problem = f"--max-steps has no effect: {reason}, which needs no search"
+        elif not history.transactions and "isolation" in self.given and history.operations:
+            problem = "--isolation has no effect: this history is checked for linearizability"
+        else:
+            return
+        raise ValueError(f"{problem}. Leave the option out")
 
 
 def _early_answer(

@@ -274,18 +274,33 @@ def test_an_initial_value_hides_no_violation_in_our_own_format(tmp_path: Path) -
         (TRANSACTIONS, "--initial=0"),
         (TRANSACTIONS, "--model=queue"),
         (TRANSACTIONS, "--max-steps=5"),
-        (calls(("read", None, None), ("write", 1, 1), ("read", None, 1)), "--initial=0"),
     ],
 )
-@pytest.mark.reports("history-note")
-def test_an_option_that_is_ignored_or_ignores_input_is_reported(tmp_path, history, option) -> None:
-    result = run(tmp_path, history, option, "--json", "-")
+def test_an_option_without_effect_is_a_usage_error(tmp_path, history, option) -> None:
+    result = run(tmp_path, history, option)
 
-    (warning,) = json.loads(result.stdout)["warnings"]
-    assert option.partition("=")[0] in warning
-    assert result.exit_code == 0
-    assert result.stderr.startswith(f"warning: {warning} [history-note:")
+    assert result.exit_code == 2
+    assert option.partition("=")[0] in result.stderr
+    assert "has no effect" in result.stderr
     assert run(tmp_path, history).stderr == ""
+
+
+@pytest.mark.reports("history-note", "history-note/harmless")
+def test_an_ignored_read_of_null_is_a_gap_only_after_a_write(tmp_path: Path) -> None:
+    null, write, read = ("read", None, None), ("write", 1, 1), ("read", None, 1)
+
+    early = run(tmp_path, calls(null, write, read), "--initial=0")
+    late = run(tmp_path, calls(write, null, read), "--initial=0")
+
+    assert (early.exit_code, early.stderr.partition(":")[0]) == (0, "warning")
+    assert (late.exit_code, late.stderr.partition(":")[0]) == (3, "gap")
+
+
+@pytest.mark.reports("history-partly-checked")
+def test_an_accepted_violation_passes_with_a_warning(tmp_path: Path) -> None:
+    result = run(tmp_path, text(BAD), "--accept=not-linearizable")
+
+    assert (result.exit_code, "[history-partly-checked]" in result.stderr) == (0, True)
 
 
 def test_a_report_that_the_time_limit_prevents_is_reported(tmp_path: Path) -> None:
@@ -441,13 +456,13 @@ def test_other_keys_get_all_steps_after_an_accepted_violation(tmp_path, monkeypa
     assert "INCONCLUSIVE: the history was not decided" in limited.stderr
 
 
-def test_an_unchecked_order_between_keys_is_a_warning(tmp_path, monkeypatch) -> None:
+def test_an_unchecked_order_between_keys_is_a_gap(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(linearizability, "_JOINED_STEPS", 0)
     monkeypatch.setattr(linearizability, "joined_part", lambda _, orders: orders[0][0])
 
     result = run(tmp_path, text(GOOD))
 
-    assert result.exit_code == 0
+    assert result.exit_code == 3
     assert "[history-note:order-between-keys]" in result.stderr
 
 

@@ -84,8 +84,9 @@ def check(
     Exit status:
       0  the history is consistent
       1  it is not
-      2  usage error, or a malformed history
-      3  unknown: a limit was reached, the check was interrupted, or no read was answered
+      2  usage error, such as an option without effect, or a malformed history
+      3  unknown: a limit was reached, the check was interrupted, no read was answered, or a part
+         of the history was not checked
     """
     name, given = report.name if report else None, [*filter(is_given, settings)]
     runner = Runner(acceptance=acceptance)
