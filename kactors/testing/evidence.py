@@ -8,6 +8,8 @@ from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Evidence
 from kactors.search.signatures import refined
+lazy from kactors.search.campaign import Campaign
+lazy from kactors.search.subject_hunt import untested_faults
 
 
 class AcceptingOutcome:
@@ -42,6 +44,21 @@ def history_limits(accepted: Iterable[Notice]) -> list[Notice]:
         "fix the accepted one to get the full check"
     )
     return [Notice("history-partly-checked", text)]
+
+
+def named_without_effect(name: str, kind: str, *, case: str = "") -> Notice:
+    """Return the gap of a fault that the user has named, with the class of which it consists."""
+    text = (
+        f"the fault {name} never had an effect, so it was not tested: "
+        "make more or longer runs, or leave it out"
+    )
+    return Notice("fault-without-effect", text, case=case, fault=kind)
+
+
+def drawn_without_effect(campaign: "Campaign") -> list[Notice]:
+    """Return a warning for each class of faults without an effect, unless the runs report it."""
+    reported = {remark.id for tested in campaign.coverage.values() for remark in tested.warnings}
+    return [warning for warning in untested_faults(campaign) if warning.id not in reported]
 
 
 def add_by_signature(findings: dict[str, Notice], signature: str, finding: Notice) -> None:

@@ -19,7 +19,8 @@ lazy from kactors.search.limits import TimeUp
 lazy from kactors.search.overruns import in_time
 lazy from kactors.search.run_summary import Run
 lazy from kactors.search.runner import Runner
-lazy from kactors.search.subject_hunt import SubjectHunt, failures_text, untested_faults
+lazy from kactors.search.subject_hunt import SubjectHunt, failures_text
+lazy from kactors.testing.evidence import drawn_without_effect
 lazy from kactors.testing.stores import StoreError, report
 lazy from kactors.testing.stores.calibration import run_without_faults
 lazy from kactors.testing.stores.report import history_text, hunt_evidence
@@ -97,9 +98,9 @@ def store(
       1  a run failed
       2  usage error, a store that does not start, or a hunt in a store that does not work
          without faults
-      3  inconclusive: too few requests were answered, no write followed a kind of fault, the
-         store never failed over, a history was too hard to check, runs are missing, or the hunt
-         was interrupted
+      3  inconclusive: a listed fault or operation was not tested, too few requests were answered,
+         the store never failed over, a history was too hard to check, runs are missing, or the
+         hunt was interrupted
     """
     is_hunt = number is None and not no_faults
     accepted = tuple(rule.value for rule in search.acceptance.rules)
@@ -126,7 +127,7 @@ def store(
         else:
             campaign, outcome = _run_one(hunt, number or 0, no_faults=no_faults)
             left_out = report.other_workloads(outcome)
-            judgement = search.runner.judge(campaign, [*untested_faults(campaign), *left_out])
+            judgement = search.runner.judge(campaign, [*drawn_without_effect(campaign), *left_out])
     except StoreError as problem:
         raise click.UsageError(str(problem)) from problem
     except KeyboardInterrupt as problem:
@@ -179,7 +180,11 @@ def _hunt(
             first_runs.append(run)
 
     hunt.on_run = keep_first
-    campaign, failed = hunt.run(runs)
+    # Any other failure without faults may be a mistake of the client, unless the hunt repeats it.
+    has_crashed = any(
+        check.kinds[finding.id] in {"exit", "error"} for finding in check.new_findings
+    )
+    campaign, failed = hunt.run(runs, (-1, check) if has_crashed else None)
     for finding in check.new_findings:
         text = f"the store does not work without faults: {finding.with_id}"
         if failed is None:
@@ -194,7 +199,9 @@ def _hunt(
                 outcome = subject.run(subject.draw(hunt.seed, 0))
     campaign.passed_over += check.findings if hunt.keep_going else check.accepted_findings
     evidence = hunt_evidence(subject.store, campaign, subject.measurements)
-    return campaign, outcome, runner.judge(campaign, untested_faults(campaign), evidence)
+    for name, coverage in campaign.coverage.items():
+        campaign.coverage[name] = report.with_gaps(coverage)
+    return campaign, outcome, runner.judge(campaign, drawn_without_effect(campaign), evidence)
 
 
 def _run_one(hunt: SubjectHunt, number: int, *, no_faults: bool) -> tuple[Campaign, StoreOutcome]:

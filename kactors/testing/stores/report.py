@@ -11,7 +11,7 @@ from kactors.checking.events import event_as_json
 from kactors.checking.operation import time_text
 from kactors.console.plain_text import counted, listed
 from kactors.evidence.notice import Notice
-from kactors.evidence.verdict import Evidence, Judgement
+from kactors.evidence.verdict import Coverage, Evidence, Judgement
 from kactors.faults.fault import Fault
 from kactors.search.campaign import Campaign
 from kactors.search.subject_hunt import verdict_text
@@ -108,6 +108,12 @@ def hunt_evidence(store: Store, campaign: Campaign, measurements: Measurements) 
     return evidence
 
 
+def with_gaps(coverage: Coverage) -> Coverage:
+    """Return the coverage of a hunt: each listed fault or operation that no run tested is a gap."""
+    untested = {key: remark.in_case("") for key, remark in coverage.untested.items() if remark}
+    return attrs.evolve(coverage, untested=untested)
+
+
 def as_text(
     body: dict[str, Any], campaign: Campaign, failure: StoreOutcome | None, judgement: Judgement
 ) -> str:
@@ -160,6 +166,7 @@ def other_workloads(outcome: StoreOutcome) -> list[Notice]:
         Notice(
             "operation-not-tested",
             f"this run has not tested the workload {name}: to test it, run --schedule {number}",
+            case="drawn",
             operation=name,
         )
         for number, name in enumerate(offered_workloads(outcome.methods))

@@ -3,19 +3,19 @@
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from inspect import isclass
 from math import inf
-from typing import Any, Final
+from typing import Final
 
 import attrs
 
 from kactors.checking import Operation
-from kactors.evidence.notice import Notice, without_details
+from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults.fault import Fault
 from kactors.faults.injector import Counts, FiredFault
 from kactors.faults.plan import FaultPlan
 from kactors.search import Subject, items_of, milder
 from kactors.search.run_summary import coverage_of_faults
-from kactors.search.signatures import LAST_WORDS, refined
+from kactors.search.signatures import refined
 from kactors.search.subject import with_ideal_timing
 from kactors.storage.lost_file import LostFile
 from kactors.testing.evidence import (
@@ -23,11 +23,13 @@ from kactors.testing.evidence import (
     add_by_signature,
     history_decided,
     history_limits,
+    named_without_effect,
 )
+from kactors.testing.stores.exits import EXCUSED_EXITS, MemberExit
 from kactors.testing.stores.failover import Acknowledgement, done_without
 from kactors.testing.stores.losses import HungWrite
-from kactors.testing.stores.running_store import RunningStore, last_lines, running
-from kactors.testing.stores.schedule import Measurements, Schedule, draw_schedule, possible_faults
+from kactors.testing.stores.running_store import RunningStore, running
+from kactors.testing.stores.schedule import Measurements, Schedule, draw_schedule
 from kactors.testing.stores.store import FAULTS, WORKLOADS, Store, StoreError, offered_workloads
 from kactors.testing.stores.workload import FINAL_CLIENT, Checked, Violation
 
@@ -36,10 +38,6 @@ __all__ = ["Schedule", "StoreOutcome", "StoreSubject"]
 #: The probes of a run in which a write was acknowledged after a kind of fault, or in a workload.
 WRITE_AFTER: Final = "write after {}"
 WRITE_IN: Final = "write in {}"
-_MEMBER_ENDED: Final = (
-    "A member exited with an error, and was restarted. See its output with --logs; "
-    "Store(may_exit=False) makes that a failure."
-)
 
 
 @attrs.frozen
@@ -56,6 +54,8 @@ class StoreOutcome(AcceptingOutcome):
         faults: the numbers of planned, started and effective faults by kind.
         limits: the limits of the simulation and of the checker that the run has met.
         untested: the store's operations, and its ``cas``, that have not succeeded in this run.
+        missed: the faults of the user's list that had no effect in this run, each with its class;
+            that is empty if the run has none of them.
         symptom: what tells the violation from others of its kind.
         further: the other violations, by their signatures.
         kinds: the kind of each violation, by its id.
@@ -80,6 +80,7 @@ class StoreOutcome(AcceptingOutcome):
     faults: dict[str, Counts] = attrs.field(factory=dict, repr=False, eq=False)
     limits: tuple[Notice, ...] = ()
     untested: tuple[str, ...] = ()
+    missed: Mapping[str, str] = attrs.field(factory=dict, repr=False, eq=False)
     symptom: str = ""
     further: Mapping[str, Notice] = attrs.field(factory=dict, repr=False, eq=False)
     kinds: Mapping[str, str] = attrs.field(factory=dict, repr=False, eq=False)
@@ -111,14 +112,17 @@ class StoreOutcome(AcceptingOutcome):
 
     @property
     def coverage(self) -> Coverage:
-        """The parts that the run has tested."""
-        has_failed, untested = bool(self.new_findings), {}
+        """The parts that the run has tested; what it has not drawn is a gap only for a hunt."""
+        has_failed = bool(self.new_findings)
+        untested: dict[str, Notice | None] = {}
+        for name, kind in () if has_failed else self.missed.items():
+            untested[name] = named_without_effect(name, kind, case="drawn") if kind else None
         for name in () if has_failed else self.untested:
             text = (
                 f"the operation {name} never succeeded, so it was not tested: "
                 "check the client's method, or make more runs (--runs)"
             )
-            untested[name] = Notice("operation-not-tested", text, operation=name)
+            untested[name] = Notice("operation-not-tested", text, case="drawn", operation=name)
         has_written = self.acknowledged > 0
         lack = f"{self.lack_of_writes}. See why writes fail with: --no-faults --history FILE --logs"
         coverage = coverage_of_faults(self.faults).requiring(
@@ -186,7 +190,6 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             raise StoreError(f"the workload {schedule.workload} needs a client with {needed}")
         with running(store, schedule) as running_store:
             world, clients = running_store.world, running_store.clients
-            programs = running_store.programs
             is_ready = running_store.prepare()
             first_request, first_write = len(clients.history), len(clients.acknowledgements)
             injector = running_store.inject(schedule.plan if is_ready else FaultPlan())
@@ -197,26 +200,22 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             probes = [*done_without(spans, writes), *_writes(schedule, spans, writes)]
             if is_ready:
                 running_store.recover(spans)
-            exits = [
-                _describe_exit(name, ending)
-                for name, program in programs.items()
-                for ending in program.exits[running_store.early_exits[name] :]
-                if ending.status and program.host.name not in running_store.damaged
-            ]
+            exits = list(running_store.exits())
             logs = running_store.logs()
-            faults, limits = injector.counts(), tuple(world.simulation.limits_met)
-            limits += tuple(text for program in programs.values() for text in program.limits())
-            assertions = world.simulation.unhandled.assertions()
+            faults, limits = injector.counts(), tuple(running_store.limits())
+            errors = list(running_store.survived_errors())
             history = tuple(clients.history)
         checked = clients.workload.check(history, is_read=running_store.steady.has_read_all)
-        violations = list(self._violations(running_store, schedule, checked, exits))
-        violations += [Violation("assertion", error.kind, error.notice) for error in assertions]
+        failures = self._unexcused(exits, schedule)
+        violations = [*self._violations(running_store, schedule, checked, failures), *errors]
         kind, symptom, violation = violations[0] if violations else ("", "", None)
         further: dict[str, Notice] = {}
         for other, detail, finding in violations:
             add_by_signature(further, refined(other, detail), finding)
         further.pop(refined(kind, symptom), None)
-        limits += (*checked.limits, *self._limits(clients.methods, has_exits=bool(exits)))
+        limits += (*checked.limits, *self._incomplete_workloads(clients.methods))
+        if exits and not failures:
+            limits += (EXCUSED_EXITS,)
         operations = (*store.operations, "cas") if "cas" in clients.methods else store.operations
         return StoreOutcome(
             schedule,
@@ -234,6 +233,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             undecided=checked.undecided,
             probes=dict.fromkeys(probes, 1),
             untested=tuple(name for name in operations if not clients.succeeded[name]),
+            missed={} if store.faults == FAULTS else _missed(store, schedule, spans),
             acknowledged=len(writes),
             served=sum(
                 operation.return_ns is not None and operation.client != FINAL_CLIENT
@@ -251,15 +251,15 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         running_store: RunningStore,
         schedule: Schedule,
         checked: Checked,
-        exits: list[tuple[str, Notice]],
+        exits: list[MemberExit],
     ) -> Iterator[Violation]:
         """Yield each violation, the gravest first."""
         clients, steady = running_store.clients, running_store.steady
         for symptom, finding in clients.broken.values():
             yield Violation("client", symptom, finding)
         yield from checked.violations
-        for symptom, finding in () if self.store.may_exit else exits:
-            yield Violation("exit", symptom, finding)
+        for ended in exits:
+            yield ended.violation(is_forbidden=self.store.may_exit is False)
         if steady.awaited is not None and not clients.ended:
             kind, awaited = steady.awaited
             text = f"{awaited} {schedule.recovery_of(self.store):g} s after the last fault"
@@ -271,22 +271,25 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                 text += ". If the store only needs more time, give it a longer `recovery`"
             yield Violation(kind, "", Notice("store-not-recovered", text, check=kind))
 
-    def _limits(self, methods: set[str], *, has_exits: bool) -> Iterator[Notice]:
-        if has_exits and self.store.may_exit:
-            yield Notice("member-restarted", _MEMBER_ENDED)
-        for name in self.store.faults:
-            if self.store.faults != FAULTS and not possible_faults(self.store, name):
-                size = len(self.store.members)
-                text = (
-                    f"the fault {name} needs more members than {size}, so it was not tested: "
-                    "add members, or remove it from `faults`"
-                )
-                yield Notice("fault-impossible", text, fault=name)
+    def _unexcused(self, exits: list[MemberExit], schedule: Schedule) -> list[MemberExit]:
+        """Return the exits that fail a run; see `kactors.testing.stores.exits`."""
+        if self.store.may_exit is not None:
+            return [] if self.store.may_exit else exits
+        if crashes := [ended for ended in exits if ended.is_crash]:
+            return crashes
+        unexplained = [ended for ended in exits if not ended.was_removed]
+        if unexplained and schedule.plan:
+            without_faults = self.run(attrs.evolve(schedule, plan=FaultPlan()))
+            if "exit" not in without_faults.kinds.values():
+                return []
+        return unexplained
+
+    def _incomplete_workloads(self, methods: set[str]) -> Iterator[Notice]:
         for workload, needed in WORKLOADS.items():
             if (missing := set(needed) - methods) and missing != set(needed):
                 text = (
                     f"the client has no method {min(missing)}, so {workload} cannot be tested: "
-                    "add that method"
+                    "add that method, or rename the other one if it is no operation"
                 )
                 yield Notice("operation-not-tested", text, operation=min(missing))
 
@@ -311,18 +314,16 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         return outcome.further
 
 
-def _describe_exit(name: str, ending: Any) -> tuple[str, Notice]:
-    """Return the symptom and the finding of a member that has ended by itself."""
-    last_words = LAST_WORDS.search(ending.output)
-    cause = last_words[0] if last_words else last_lines(ending.output, 1) or ending.error or ""
-    text = f"{name} has ended by itself with status {ending.status}"
-    line = " ".join(str(cause).split())
-    # Only a known kind of last words names the cause; any other is a line of the log.
-    symptom = without_details(line) if LAST_WORDS.match(line) else ""
-    words = without_details(line) if last_words else symptom
-    return symptom, Notice(
-        "member-exited", refined(text, line), status=ending.status, message=words
-    )
+def _missed(store: Store, schedule: Schedule, spans: Sequence[FiredFault]) -> dict[str, str]:
+    """Return `StoreOutcome.missed`."""
+    felt = {span.planned for span in spans if span.felt or span.fault.stops_host}
+    missed = dict.fromkeys(store.faults, "")
+    for fault, name in schedule.main_parts:
+        if fault in felt:
+            missed.pop(name, None)
+        elif name in missed and fault in schedule.plan:
+            missed[name] = missed[name] or fault.kind
+    return missed
 
 
 def _writes(

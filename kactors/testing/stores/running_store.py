@@ -8,21 +8,25 @@ from typing import Any, Final, cast
 
 from kactors.actors import World
 from kactors.errors import KactorsError
+from kactors.evidence.notice import Notice
 from kactors.faults import Delay, StalledDisk
 from kactors.faults.injector import FiredFault, Injector
 from kactors.faults.plan import FaultPlan
 from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.probes import Probes
+from kactors.runtime.sim.unhandled import DEADLOCK, Unhandled
 from kactors.storage.disk_faults import DiskOperation
 from kactors.storage.sim_disk import SimDisk
 from kactors.testing.stores.aims import announce_recoveries
 from kactors.testing.stores.clients import Clients
+from kactors.testing.stores.exits import MemberExit
 from kactors.testing.stores.failover import PATIENCE_S
 from kactors.testing.stores.losses import HungWrite
 from kactors.testing.stores.schedule import Schedule
 from kactors.testing.stores.steady_client import SteadyClient
 from kactors.testing.stores.store import Store, StoreError
+from kactors.testing.stores.workload import Violation
 from kactors.transport.latency import Constant
 
 #: A program that has ended this often before the first write will never get there.
@@ -122,6 +126,38 @@ class RunningStore:
 
         while not is_over():  # the final client moves its deadline
             world.run_until(is_over, timeout=(steady.deadline_ns - clients.now_ns()) / NANOSECONDS)
+
+    def exits(self) -> Iterator[MemberExit]:
+        """Yield the exits with an error since the store began to work, of undamaged members."""
+        removed = {step.member for step in self._schedule.steps if step.operation == "remove"}
+        for name, program in self.programs.items():
+            member = program.host.name
+            for ending in program.exits[self.early_exits[name] :]:
+                if ending.status and member not in self.damaged:
+                    yield MemberExit(name, ending, was_removed=member in removed)
+
+    def survived_errors(self) -> Iterator[Violation]:
+        """Yield the failed assertions, unhandled errors and deadlocks of programs in Python."""
+        for error in self.world.simulation.unhandled.findings():
+            if not self._is_excused(error):
+                kind = "assertion" if error.is_assertion else "error"
+                yield Violation(kind, error.kind, error.notice)
+
+    def _is_excused(self, error: Unhandled) -> bool:
+        """Return whether an error is a damaged member's, or a client's, which may raise any."""
+        if error.is_assertion or error.kind == DEADLOCK:
+            return False
+        return error.origin.host in self.damaged or error.origin.host not in self._store.members
+
+    def limits(self) -> list[Notice]:
+        """Return the gaps and the warnings of the simulation and of the members' programs."""
+        simulation = self.world.simulation
+        notices = list(simulation.limits_met)
+        for program in self.programs.values():
+            notices += program.limits()
+        excused = filter(self._is_excused, simulation.unhandled.findings())
+        notices += [error.notice.in_case("intended") for error in excused]
+        return [notice for notice in notices if notice.kind != "finding"]  # see `survived_errors`
 
     def logs(self) -> dict[str, str]:
         """Return the last lines of each member's output."""

@@ -17,6 +17,7 @@ from kactors.testing.stores.aims import aimed, late_answers
 from kactors.testing.stores.store import (
     CLIENTS,
     FAMILIES,
+    FAULTS,
     KEYS,
     MEMBERSHIP,
     MOST,
@@ -130,6 +131,7 @@ class Schedule:
         age: the seconds with few writes and no faults before the clients start.
         recovery: the seconds for the recovery; None for those of the store.
         families: the last part of each fault that was drawn, with its name in the store's list.
+        main_parts: likewise, those parts of each fault that are no restart or delay to go with it.
     """
 
     seed: int
@@ -150,6 +152,7 @@ class Schedule:
     age: float = 0.0
     recovery: float | None = None
     families: tuple[tuple[Fault, str], ...] = attrs.field(default=(), eq=False, repr=False)
+    main_parts: tuple[tuple[Fault, str], ...] = attrs.field(default=(), eq=False, repr=False)
 
     @property
     def requests(self) -> float:
@@ -162,7 +165,7 @@ class Schedule:
 
     def to_json(self) -> str:
         """Return the schedule as the contents of a replay file."""
-        body = attrs.asdict(self, filter=attrs.filters.exclude("plan", "families"))
+        body = attrs.asdict(self, filter=attrs.filters.exclude("plan", "families", "main_parts"))
         return json.dumps(body | {"faults": json.loads(to_json(self.plan))}, indent=2) + "\n"
 
     @classmethod
@@ -241,16 +244,20 @@ def draw_schedule(
     scale = 1.0 if chance.chance(_UNSCALED) and not is_first else measured.scale
     seconds = float(store.duration or round(STORM_S * scale, 1))
     rolling = _rolling_fault(chance, store, number)
-    overlaps = chance.chance(_OVERLAPPING) and not rolling
+    # A pass needs each operation, and a write after each family of faults. So the schedules that
+    # take the families in turn have all their faults, one after the other, and busy clients.
+    is_thorough = bool(_due_families(store, number)) and number > 0
+    overlaps = chance.chance(_OVERLAPPING) and not rolling and not is_thorough
     periods = [
         (round(start_s * scale, 1), round(length_s * scale, 1))
         for start_s, length_s in _draw_periods(chance, seconds / scale, overlaps=overlaps)
     ]
-    if store.operations and not rolling and chance.chance(_CALM):
+    if store.operations and not rolling and chance.chance(_CALM) and not is_thorough:
         periods = chance.sample(periods, min(len(periods), 1 + chance.below(2)))
-    steps = tuple(sorted(_draw_steps(chance, store, periods, seconds), key=attrs.astuple))
+    drawn_steps = _draw_steps(chance, store, periods, seconds, uses_all=is_thorough)
+    steps = tuple(sorted(drawn_steps, key=attrs.astuple))
     workload = measured.workloads[number % len(measured.workloads)]
-    is_idle = bool(steps) and chance.chance(_IDLE)
+    is_idle = bool(steps) and chance.chance(_IDLE) and not is_thorough
     age_s = chance.choice(_AGES_S) if chance.chance(_AGED) and not is_first else 0.0
     recovery_s = _FAILOVERS_OF_RECOVERY * (measured.failover_s or 0) + measured.start_s
     calm = Schedule(
@@ -287,16 +294,37 @@ def possible_families(store: Store) -> list[str]:
     return [family for family in dict.fromkeys(store.faults) if possible_faults(store, family)]
 
 
+def check_faults(store: Store) -> None:
+    """Check that a store has enough members for each fault that its user has named.
+
+    Raises:
+        StoreError: it has not.
+    """
+    for name in () if store.faults == FAULTS else store.faults:
+        if not possible_faults(store, name):
+            raise StoreError(
+                f"the fault {name} needs more members than {len(store.members)}: "
+                "add members, or remove it from --fault or from `faults` of the Store"
+            )
+
+
+def _by_weight(store: Store) -> list[str]:
+    return sorted(possible_families(store), key=lambda family: -_WEIGHTS.get(family, 1))
+
+
+def _due_families(store: Store, number: int) -> list[str]:
+    """Return the families with which a schedule begins: the first ones take two each, in turn."""
+    turn = 2 * max(0, number - 1)
+    return _by_weight(store)[turn : turn + 2]
+
+
 def _random_faults(
     chance: Random, store: Store, periods: Periods, number: int
 ) -> Iterator[tuple[str, Faults]]:
     """Yield a family that the store names, and a random fault of it, for each period."""
-    members, families = tuple(store.members), possible_families(store)
-    families.sort(key=lambda family: -_WEIGHTS.get(family, 1))
+    members, families = tuple(store.members), _by_weight(store)
     weights = [_WEIGHTS.get(family, 1) for family in families]
-    # A pass needs each family, so the first schedules begin with two of them in turn.
-    turn = 2 * max(0, number - 1)
-    due = families[turn : turn + 2]
+    due = _due_families(store, number)
     victim = chance.choice(members)
     for start_s, seconds in periods if families else ():
         family = due.pop(0) if due else chance.choices(families, weights)[0]
@@ -341,15 +369,20 @@ def _with_faults(
     writes = max(1, round(calm.requests * _SHARE_OF_WRITES))
     faults: list[Fault] = []
     families = []
+    main_parts: list[tuple[Fault, str]] = []
     has_delays = any("delay" in possible_faults(store, family) for family in store.faults)
     for family, parts in drawn:
         if has_delays:
             faults += late_answers(chance, parts[0], len(store.members))
-        faults += aimed(
+        struck = aimed(
             chance, parts, tuple(store.members), writes=writes, pause_s=calm.seconds / writes
         )
+        faults += struck
+        main_parts += [(fault, family) for fault in struck if fault.kind == parts[0].kind]
         families.append((faults[-1], family))
-    return attrs.evolve(calm, plan=FaultPlan(tuple(faults)), families=tuple(families))
+    return attrs.evolve(
+        calm, plan=FaultPlan(tuple(faults)), families=tuple(families), main_parts=tuple(main_parts)
+    )
 
 
 def _draw_periods(
@@ -371,15 +404,18 @@ def _draw_periods(
         start_s += seconds + chance.uniform(0.2, 1.0)
 
 
-def _draw_steps(chance: Random, store: Store, periods: Periods, storm_s: float) -> Iterator[Step]:
-    """Yield random operations, of some of the kinds that the store has.
+def _draw_steps(
+    chance: Random, store: Store, periods: Periods, storm_s: float, *, uses_all: bool
+) -> Iterator[Step]:
+    """Yield random operations, of some or all of the kinds that the store has.
 
     Two of the first members always stay voters. Most operations happen just before a fault, which
     then interrupts them, or while it lasts.
     """
     if not store.operations:
         return
-    operations = chance.sample(store.operations, 1 + chance.below(len(store.operations)))
+    count = 1 + chance.below(len(store.operations))
+    operations = chance.sample(store.operations, len(store.operations) if uses_all else count)
     members = tuple(store.members)
     first_members = [member for member in members if member not in store.spares]
     staying = chance.sample(first_members, min(2, len(first_members)))

@@ -15,7 +15,7 @@ from kactors.testing.stores.calibration import measure
 from kactors.testing.stores.ready_made import READY_MADE
 from kactors.testing.stores.report import failure_lines, log_lines
 from kactors.testing.stores.run import StoreOutcome, StoreSubject
-from kactors.testing.stores.schedule import Measurements, Schedule
+from kactors.testing.stores.schedule import Measurements, Schedule, check_faults
 from kactors.testing.stores.store import Store, StoreError, load_store
 
 
@@ -48,9 +48,11 @@ class StoreSource(SubjectSource):
         """Return a source whose schedules fit the times that the store needs.
 
         Raises:
-            StoreError: the store accepts no write, or the client has a mistake.
+            StoreError: the store accepts no write or lacks the members for a fault, or the client
+                has a mistake.
         """
         store = named_subject(self.name, self.faults, self.operations).store
+        check_faults(store)
         return attrs.evolve(self, measurements=measure(store))
 
     def modules(self) -> tuple[str, ...]:

@@ -139,7 +139,9 @@ class Store:
         operations: those of `OPERATIONS` that the store has. The client needs a method for each:
             ``snapshot()``, and the others with the name of a member.
         spares: members that run from the start, but join the cluster only when they are added.
-        may_exit: False to fail the run if a member exits with an error.
+        may_exit: by default, a run fails if a member crashes, or exits with an error that neither
+            a fault nor its removal has caused. False forbids all exits with an error, and True
+            allows them. A member whose disk is damaged may always exit.
         setup: called with the name of a member before the clients begin, to create a table, for
             example. After an exception, it is called again with the next member.
         clients: the number of clients.
@@ -161,7 +163,7 @@ class Store:
     environment: Mapping[str, str] = attrs.field(factory=dict)
     operations: tuple[str, ...] = attrs.field(default=(), converter=name_tuple)
     spares: tuple[str, ...] = attrs.field(default=(), converter=name_tuple)
-    may_exit: bool = True
+    may_exit: bool | None = None
     setup: Callable[[str], object] | None = None
     clients: int = CLIENTS
     keys: int = KEYS

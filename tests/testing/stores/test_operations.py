@@ -67,7 +67,6 @@ def schedule(*steps, faults=()):
     return Schedule(1, FaultPlan(faults), 2, 2.0, steps=steps)
 
 
-@pytest.mark.reports("operation-not-tested")
 def test_an_operation_goes_to_the_member_that_accepts_it_and_the_others_are_untested():
     subject, operations = in_memory()
 
@@ -79,7 +78,6 @@ def test_an_operation_goes_to_the_member_that_accepts_it_and_the_others_are_unte
 
 
 @pytest.mark.slow
-@pytest.mark.reports("store-not-recovered")
 def test_a_store_that_only_reads_after_the_faults_fails():
     outcome = in_memory()[0].run(schedule(("transfer", "m1")))
 
@@ -163,17 +161,16 @@ def test_an_exit_is_explained_by_the_last_words_of_its_own_life():
 
 
 @pytest.mark.slow
-@pytest.mark.reports("member-exited", "member-restarted")
-def test_a_member_that_ends_is_a_warning_or_a_failure_unless_its_disk_has_failed():
+def test_a_member_that_ends_fails_unless_it_may_or_its_disk_has_failed():
     command = "sh -c 'sleep 1; test $HOSTNAME = m3 || sleep 1000; echo panic: no term; exit 2'"
     broken_disk = DiskWriteError("m3", 0.01, start=At(0), end=For(0.1))
 
-    warned = in_memory(command)[0].run(schedule())
+    warned = in_memory(command, may_exit=True)[0].run(schedule())
     failed = in_memory(command, may_exit=False)[0].run(schedule())
     excused = in_memory(command, may_exit=False)[0].run(schedule(faults=(broken_disk,)))
 
     assert warned.violation is None
-    assert "A member exited with an error" in warned.limits[0]
+    assert "a member exited with an error" in warned.limits[0]
     assert failed.violation == "m3 has ended by itself with status 2: panic: no term"
     assert excused.violation is None
 

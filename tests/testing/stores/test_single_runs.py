@@ -37,7 +37,7 @@ class Client:
         self.answer()
         values[key] = value
 
-STORE = Store(members={{"m1": "sleep 1000"}}, client=Client, faults=("network",))
+STORE = Store(members={{"m1": "sleep 1000"}}, client=Client, faults=())
 """
 
 
@@ -80,8 +80,10 @@ def test_a_reboot_kills_the_members_of_a_store_without_sigterm(store, monkeypatc
     assert "Faults that were injected: Reboot." in result.output
 
 
-def test_a_fault_that_needs_more_members_is_a_warning(store):
-    assert "the fault ring needs more members" in store("--schedule", "0", "--fault", "ring").output
+def test_a_fault_that_needs_more_members_is_a_usage_error(store):
+    result = store("--fault", "reboot,ring")
+
+    assert (result.exit_code, "the fault ring needs more members" in result.stderr) == (2, True)
 
 
 @pytest.mark.slow

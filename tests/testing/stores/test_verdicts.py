@@ -114,7 +114,6 @@ def test_a_failover_that_the_measurement_has_not_seen_does_not_count():
     assert "accept this if it is not meant to fail over" in evidence.lack
 
 
-@pytest.mark.reports("history-partly-checked")
 @pytest.mark.parametrize("code", ["not-linearizable", "isolation-anomaly"])
 def test_a_history_with_an_accepted_violation_gets_a_warning(code):
     other = Notice("member-exited", "it has exited")

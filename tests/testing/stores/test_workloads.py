@@ -16,6 +16,7 @@ from kactors.checking import Cas, Get, Operation, Put
 from kactors.checking.object_models import Call, QueueModel
 from kactors.checking.search import SearchBudget, search
 from kactors.cli.main import main
+from kactors.evidence.verdict import judge
 from kactors.faults import At, Delay, FaultPlan, For, Pause
 from kactors.testing.stores import Refused, Store, StoreError
 from kactors.testing.stores.calibration import check_store, measure, run_without_faults
@@ -195,11 +196,12 @@ def test_the_time_that_a_queue_needs_to_recover_excuses_no_loss():
 
 
 @pytest.mark.reports("queue-losses-excused")
-def test_a_loss_that_only_a_late_recovery_excuses_is_a_warning():
+def test_a_loss_that_only_a_late_recovery_excuses_is_a_gap():
     outcome = run(forgetful_queue(down_until=4.4), workload="queue")
 
     assert outcome.findings == []
     assert [limit.code for limit in outcome.limits] == ["queue-losses-excused"]
+    assert judge(outcome.coverage).exit_status == 3
 
 
 def test_a_queue_that_is_full_at_the_end_is_not_blamed():
@@ -487,7 +489,7 @@ def test_a_failed_cas_does_not_make_its_member_the_acknowledger():
     assert clients.acknowledger == "m1"
 
 
-def test_half_of_a_workload_is_a_warning():
+def test_half_of_a_workload_is_a_gap():
     class Client:
         def __init__(self, member):
             pass
@@ -507,7 +509,8 @@ def test_half_of_a_workload_is_a_warning():
 
     assert (
         warning == "the client has no method read_list, so appends cannot be tested: "
-        "add that method"
+        "add that method, "
+        "or rename the other one if it is no operation"
     )
 
 
