@@ -49,18 +49,9 @@ def test_one_answer_is_enough_for_etcd(monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("settings", "fired", "status", "warnings"),
-    [
-        ({}, 0, 0, 0),
-        ({"nemesis": ("stop",)}, 0, 0, 1),
-        ({"nemesis": ("stop",)}, 1, 0, 0),
-        ({"nemesis": ("stop",), "plan": PLAN}, 0, 3, 0),
-        ({"plan": PLAN}, 1, 0, 0),
-    ],
+    ("settings", "fired", "status"), [({}, 0, 0), ({"plan": PLAN}, 0, 3), ({"plan": PLAN}, 1, 0)]
 )
-def test_a_given_fault_of_maelstrom_has_to_start_and_a_random_one_should(
-    settings, fired, status, warnings
-):
+def test_a_given_fault_of_maelstrom_has_to_start(settings, fired, status):
     outcome = attrs.evolve(
         PASSED,
         settings=attrs.evolve(PASSED.settings, **settings),
@@ -68,9 +59,7 @@ def test_a_given_fault_of_maelstrom_has_to_start_and_a_random_one_should(
         faults={"Stop": Counts(1, fired, 0)},
     )
 
-    judgement = judge(outcome.coverage)
-
-    assert (judgement.exit_status, len(judgement.warnings)) == (status, warnings)
+    assert judge(outcome.coverage).exit_status == status
 
 
 @pytest.mark.parametrize(

@@ -20,16 +20,11 @@ lazy from kactors.faults import FaultPlan
 lazy from kactors.faults.names import UnknownFault, choose_faults
 lazy from kactors.scenario.chaos_manifests.reader import left_out_warnings, read_fault_file
 lazy from kactors.search.run_summary import Run
-lazy from kactors.search.subject_hunt import (
-    SubjectHunt,
-    failures_text,
-    untested_faults,
-    verdict_text,
-)
+lazy from kactors.search.subject_hunt import SubjectHunt, failures_text, verdict_text
+lazy from kactors.testing.evidence import drawn_without_effect
 lazy from kactors.testing.maelstrom import report
 lazy from kactors.testing.maelstrom.messages import CannotStart
-lazy from kactors.testing.maelstrom.nemesis import FAULTS, NEMESES
-lazy from kactors.testing.maelstrom.process import why_no_tracer
+lazy from kactors.testing.maelstrom.nemesis import FAULTS, NEMESES, least_nodes
 lazy from kactors.testing.maelstrom.run import MaelstromOutcome, save
 lazy from kactors.testing.maelstrom.settings import Settings
 lazy from kactors.testing.maelstrom.source import MaelstromSource, NoProgram, find_program
@@ -258,7 +253,8 @@ def maelstrom(
       0  every run passed
       1  a run failed
       2  usage error
-      3  inconclusive: nothing was tested, runs are missing, or the command was interrupted
+      3  inconclusive: there is a gap in what was tested, runs are missing, or the command was
+         interrupted
     """
     runs = _runs_wanted(search, test_count)
     folder = context.with_resource(writable_directory(store))
@@ -287,10 +283,7 @@ def maelstrom(
     outcome = failed.outcome if failed else next(iter(outcomes), None)
     if outcome is not None:
         save(outcome)
-        if outcome.real_time:
-            text = "the test ran in real time, and may differ when it is repeated"
-            warnings.append(Notice("ran-in-real-time", f"{text}: {why_no_tracer()}"))
-    judgement = search.runner.judge(campaign, (*warnings, *untested_faults(campaign)))
+    judgement = search.runner.judge(campaign, (*warnings, *drawn_without_effect(campaign)))
     lines = [verdict_text(judgement, f"No violation in {counted(campaign.runs, 'run')}.")]
     if outcome is not None:
         lines = [report.as_text(outcome, campaign.runs, judgement)]
@@ -328,15 +321,24 @@ def _settings(
     plan: IO[str] | None,
     **others: Any,
 ) -> tuple[Settings, list[Notice]]:
-    """Return the settings that the options give, and warnings about input that is not used."""
+    """Return the settings that the options give, and notices about input that is not used."""
     try:
         command = (find_program(program), *args)
     except NoProgram as problem:
         raise click.UsageError(str(problem)) from None
     kinds = _fault_kinds(faults, nemesis)
     fault_plan, warnings = _read_plan(plan, others["node_count"], others["time_limit"])
-    if faults and plan is not None:
-        raise click.UsageError("--fault and --fault-plan both choose the faults: give one of them")
+    if kinds and plan is not None:
+        option = "--fault" if faults else "--nemesis"
+        raise click.UsageError(
+            f"{option} and --fault-plan both choose the faults: give one of them"
+        )
+    for kind in kinds:
+        if least_nodes(kind) > others["node_count"]:
+            raise click.UsageError(
+                f"the fault {kind} needs {least_nodes(kind)} nodes, and the cluster has "
+                f"{others['node_count']}: give a larger --node-count, or leave the fault out"
+            )
     settings = Settings(
         command=command,
         folder=folder.resolve(),
@@ -350,7 +352,7 @@ def _settings(
     if not settings.latency_ms:
         warn_given(["latency_dist"], "without --latency")
     if plan is not None:
-        warn_given(["nemesis", "nemesis_interval"], "with --fault-plan")
+        warn_given(["nemesis_interval"], "with --fault-plan")
     elif not kinds:
         warn_given(["nemesis_interval"], "without --fault")
     return settings, warnings
@@ -375,7 +377,7 @@ def _fault_kinds(faults: tuple[str, ...], nemesis: str) -> tuple[str, ...]:
 def _read_plan(
     file: IO[str] | None, node_count: int, time_limit: float
 ) -> tuple[FaultPlan | None, list[Notice]]:
-    """Return the faults of ``--fault-plan``, with a warning for each part that was left out."""
+    """Return the faults of ``--fault-plan``, with a notice for each part that was left out."""
     if file is None:
         return None, []
     try:

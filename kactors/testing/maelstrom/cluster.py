@@ -47,6 +47,7 @@ class Cluster:
         ready: set once all have answered.
         failures: the first failure of a node with each id.
         ended_early: whether one of them has ended the run.
+        exited: the nodes whose process has ended by itself.
         over: whether the run has ended.
         injector: counts the faults, once they have begun.
         between_nodes: the number of messages between nodes.
@@ -59,6 +60,7 @@ class Cluster:
         self.nodes = settings.nodes
         self.failures: dict[str, Notice] = {}
         self.ended_early = False
+        self.exited: set[str] = set()
         self.over = False
         self.injector: Injector | None = None
         self.between_nodes = 0

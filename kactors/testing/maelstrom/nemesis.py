@@ -1,6 +1,6 @@
 """Draws faults of chosen kinds, as Jepsen's combined nemesis does."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import combinations
 from typing import Final
@@ -113,7 +113,15 @@ def least_nodes(kind: str) -> int:
 def draw_faults(
     kinds: Sequence[str], nodes: Sequence[str], seed: int, seconds: float, interval: float
 ) -> FaultPlan:
-    """Return random faults of some kinds.
+    """Return random faults of some kinds; the arguments are those of `draw_strikes`."""
+    strikes = draw_strikes(kinds, nodes, seed, seconds, interval)
+    return FaultPlan(tuple(fault for _, faults in strikes for fault in faults))
+
+
+def draw_strikes(
+    kinds: Sequence[str], nodes: Sequence[str], seed: int, seconds: float, interval: float
+) -> Iterator[tuple[str, Sequence[Fault]]]:
+    """Yield the faults that belong together, such as the links of a partition, with their kind.
 
     Args:
         kinds: the names of the kinds in `NEMESES`.
@@ -121,13 +129,12 @@ def draw_faults(
         seconds: the duration of the fault phase.
         interval: the mean duration of faults, and of the pauses between them.
     """
-    faults: list[Fault] = []
     for kind in kinds:
         chance = stream(seed, "nemesis", kind)
-        time = 2 * interval * chance.random()
+        # Even a short test gets each kind, early enough to have an effect.
+        time = min(2 * interval, seconds / 2) * chance.random()
         while time < seconds:
             length = max(0.001, 2 * interval * chance.random())
             end = For(round(min(length, seconds - time + 0.001), 3))
-            faults += NEMESES[kind](chance, nodes, At(round(time, 3)), end)
+            yield kind, NEMESES[kind](chance, nodes, At(round(time, 3)), end)
             time += length + 2 * interval * chance.random()
-    return FaultPlan(tuple(faults))

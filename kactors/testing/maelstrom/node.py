@@ -66,6 +66,7 @@ class Node(Actor):
         except (CannotStart, TracerError) as problem:
             self._cluster.fail(Notice("node-not-ready", str(problem), step="start"))
             return
+        self._cluster.exited.add(self._process.name)
         if self._cluster.has_broken_disk(self._process.name):
             return
         ending = f"signal {status - 128}" if 0 < status - 128 < NSIG else f"exit status {status}"

@@ -9,7 +9,7 @@ import sys
 from contextlib import suppress
 from functools import reduce
 from typing import Any, Final
-lazy from collections.abc import Callable, Mapping, Sequence
+lazy from collections.abc import Callable, Iterator, Mapping, Sequence
 lazy from pathlib import Path
 
 import attrs
@@ -34,8 +34,8 @@ from kactors.testing.evidence import (
 )
 from kactors.testing.maelstrom.cluster import Cluster
 from kactors.testing.maelstrom.messages import json_text
-from kactors.testing.maelstrom.nemesis import least_nodes
 from kactors.testing.maelstrom.process import end_of
+from kactors.testing.maelstrom.untested import ran_in_real_time, untested_faults
 from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory
 lazy from kactors.faults.injector import Counts
@@ -79,6 +79,7 @@ class MaelstromOutcome(AcceptingOutcome):
         real_time: whether the programs had the machine's clocks, so that the test took as long.
         faults: the numbers of planned, started and effective faults by kind.
         limits: the limits of the simulation and of the checker that the test has met.
+        untested: a gap for each fault that the user has asked for, and that had no effect.
         signatures, undecided: as in `Finding`.
         is_complete: whether the run has reached its end, so that its history was checked.
         unwritten: why its files could not be written; empty if they were.
@@ -93,6 +94,7 @@ class MaelstromOutcome(AcceptingOutcome):
     real_time: bool
     faults: dict[str, Counts] = attrs.field(factory=dict)
     limits: tuple[Notice, ...] = ()
+    untested: dict[str, Notice] = attrs.field(factory=dict)
     signatures: dict[str, str] = attrs.field(factory=dict)
     undecided: int = 0
     is_complete: bool = True
@@ -106,19 +108,18 @@ class MaelstromOutcome(AcceptingOutcome):
     @property
     def coverage(self) -> Coverage:
         """The parts that the run has tested."""
-        given = self.settings.plan
         started = sum(counts.fired for counts in self.faults.values())
-        untested = _untested_faults(self.settings, started) if given is None else {}
+        real_time = [ran_in_real_time(self.plan)] if self.real_time else []
         if self.requests:
             idle = "no request was answered: check that the nodes reply, and set 'in_reply_to'"
         else:
             idle = "the clients made no request: give a longer --time-limit, or a higher --rate"
         return Coverage(
-            faults_listed=len(self.plan) or len(untested),
+            faults_listed=len(self.plan),
             faults_started=started,
-            random_faults=given is None,
-            untested=untested,
-            limits=(*self.limits, *history_limits(self.accepted_findings)),
+            random_faults=self.settings.plan is None,
+            untested=self.untested,
+            limits=(*self.limits, *real_time, *history_limits(self.accepted_findings)),
             ended_early=bool(self.new_findings),
             evidence=(
                 Evidence(
@@ -176,26 +177,15 @@ def _signature_of(problem: str) -> str:
     return reduce(refined, map(without_details, lines), without_details(problem)) or "a problem"
 
 
-def _untested_faults(settings: Settings, started: int) -> dict[str, Notice]:
-    """Return the warnings about random faults that lack the nodes or the time."""
-    untested = {
-        kind: Notice(
-            "fault-impossible",
-            f"the fault {kind} needs {least_nodes(kind)} nodes and the cluster has "
-            f"{settings.node_count}, so it was not tested: give a larger --node-count",
-            fault=kind,
+def _unread_nodes(cluster: Cluster) -> Iterator[Notice]:
+    """Yield a notice for each node whose final reads have failed."""
+    for node in () if cluster.ended_early else sorted(cluster.clients.unread_nodes):
+        text = (
+            f"the final reads of {node} failed, so its state was not checked: "
+            "look in its log for the reason, and let it answer again once the faults have ended"
         )
-        for kind in settings.nemesis
-        if least_nodes(kind) > settings.node_count
-    }
-    if not started and any(kind not in untested for kind in settings.nemesis):
-        untested["nemesis"] = Notice(
-            "fault-never-started",
-            "the nemesis started no fault: give a longer --time-limit, or a shorter "
-            "--nemesis-interval",
-            fault="nemesis",
-        )
-    return untested
+        is_excused = cluster.has_broken_disk(node) or node in cluster.exited
+        yield Notice("node-not-checked", text, case="excused" if is_excused else "")
 
 
 class ProgramSubject(Subject["Settings", MaelstromOutcome]):
@@ -290,6 +280,7 @@ def run_test(settings: Settings) -> MaelstromOutcome:
     try:
         cluster.run()
         faults = {} if cluster.injector is None else cluster.injector.counts()
+        untested = untested_faults(cluster, settings)
     finally:
         cluster.close()
     events = tuple(cluster.clients.history)
@@ -309,15 +300,6 @@ def run_test(settings: Settings) -> MaelstromOutcome:
     for problem in problems:
         signatures[_with_advice(problem)] = signatures.get(problem, _signature_of(problem))
     problems = [_with_advice(problem) for problem in problems]
-    unread = [
-        Notice(
-            "node-not-checked",
-            f"the final reads of {node} failed, so its state was not checked: "
-            "look in its log for the reason, and let it answer again once the faults have ended",
-        )
-        for node in sorted(cluster.clients.unread_nodes)
-        if not cluster.ended_early
-    ]
     facts = {
         "requests": asked,
         "answered": answered,
@@ -334,7 +316,8 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         virtual_s=cluster.world.time,
         real_time=cluster.real_time,
         faults=faults,
-        limits=(*cluster.world.simulation.limits_met, *unread),
+        limits=(*cluster.world.simulation.limits_met, *_unread_nodes(cluster)),
+        untested=untested,
         signatures=signatures,
         undecided=finding.undecided,
         is_complete=not cluster.ended_early,

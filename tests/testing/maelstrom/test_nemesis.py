@@ -22,6 +22,11 @@ def test_a_kind_is_drawn_exactly_if_it_has_enough_nodes(kind):
         assert bool(draw_faults([kind], NODES[:size], 0, 100, 10)) == (size >= least_nodes(kind))
 
 
+def test_a_short_test_gets_each_kind_in_its_first_half():
+    for seed in range(20):
+        assert draw_faults(["kill"], NODES, seed, 4, 10).faults[0].start.seconds <= 2
+
+
 @pytest.mark.parametrize("kind", ["bounce-all", "bounce-majority"])
 def test_the_power_also_fails_in_a_cluster_of_one(kind):
     assert draw_faults([kind], NODES[:1], 0, 100, 10)

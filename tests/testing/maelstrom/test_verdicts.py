@@ -188,7 +188,6 @@ def test_a_node_loses_the_writes_that_its_fault_destroys(
     assert ["after the recovery, instead of" in text for text in outcome.problems] == [True] * loses
 
 
-@pytest.mark.reports("node-not-checked")
 def test_a_node_that_cannot_be_read_in_the_end_is_named(tmp_path: Path) -> None:
     code = "store.clear()\nif name == 'n1' and count > 1: answer = error(11)\n"
     outcome = outcome_of(tmp_path, "g-counter", code, node_count=2, concurrency=2, rate=0.0)
@@ -222,7 +221,6 @@ def test_each_accepted_failure_is_listed_and_reveals_the_next(tmp_path, monkeypa
         assert result.exit_code == (1 if count < len(ids) else 0)
 
 
-@pytest.mark.reports("node-not-ready")
 def test_a_run_that_cannot_go_on_after_an_accepted_failure_is_no_pass(tmp_path):
     outcome = outcome_of(tmp_path, "echo", "answer = None", accepted=("node-not-ready",))
 
@@ -233,7 +231,6 @@ def test_a_run_that_cannot_go_on_after_an_accepted_failure_is_no_pass(tmp_path):
     )
 
 
-@pytest.mark.reports("availability-too-low")
 def test_an_operation_that_never_succeeds_hides_no_other_check(tmp_path):
     code = "if kind == 'add': answer = error(11)"
 
@@ -243,7 +240,6 @@ def test_an_operation_that_never_succeeds_hides_no_other_check(tmp_path):
     assert ids == ["operation-never-succeeded:add", "wrong-sum", "availability-too-low"]
 
 
-@pytest.mark.reports("clients-stalled")
 def test_clients_that_get_nowhere_fail_the_run(tmp_path, monkeypatch):
     monkeypatch.setattr(Clients, "_run", lambda _: sleep(1000))
 

@@ -175,21 +175,6 @@ def test_a_checker_objects_to_what_is_wrong(
     assert bool(problem) == bool(problems)
 
 
-@pytest.mark.reports(
-    "wrong-echo",
-    "duplicate-value",
-    "wrong-sum",
-    "no-final-read",
-    "unsent-value",
-    "lost-write",
-    "unseen-write",
-    "inconsistent-offsets",
-    "nonmonotonic-send",
-    "nonmonotonic-poll",
-    "poll-skip",
-    "not-linearizable",
-    "isolation-anomaly",
-)
 def test_the_ids_of_findings_do_not_depend_on_the_process() -> None:
     for workload, lines, last, _ in CASES:
         moved = [[(process + 7, *rest) for process, *rest in part] for part in (lines, last)]
@@ -260,7 +245,6 @@ def test_answers_have_the_fields_of_maelstroms_schemas_and_no_others(
     assert bool(problem) == bool(found)
 
 
-@pytest.mark.reports("operation-never-succeeded")
 def test_each_kind_of_operation_has_to_succeed_once() -> None:
     """A comparison that found another value was carried out."""
     events = [
