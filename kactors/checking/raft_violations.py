@@ -60,6 +60,7 @@ class Violation:
         is_stuck: whether the cluster as a whole gets nowhere, so that the run cannot go on.
         is_exception: whether a member has raised an exception.
         is_misuse: whether that is the harness's own, which does not know how to drive the member.
+        survived: the finding, if a thread or a task has failed and its member has gone on.
     """
 
     invariant: str
@@ -70,6 +71,7 @@ class Violation:
     is_stuck: bool = attrs.field(default=False, eq=False, repr=False)
     is_exception: bool = attrs.field(default=False, eq=False, repr=False)
     is_misuse: bool = attrs.field(default=False, eq=False, repr=False)
+    survived: Notice | None = attrs.field(default=None, eq=False, repr=False)
 
     @classmethod
     def of(cls, check: str, text: str, member: int, place: str = "", **fields: str) -> "Violation":
@@ -82,6 +84,8 @@ class Violation:
     @property
     def finding(self) -> Notice:
         """The violation with the id of its cause."""
+        if self.survived is not None:
+            return self.survived.reworded(str(self))
         if self.is_exception:
             return Notice("member-stopped", str(self), **self.cause)
         cause = self.cause or cause_of("custom", without_details(self.invariant))

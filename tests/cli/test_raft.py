@@ -330,7 +330,7 @@ def test_a_worker_that_is_killed_is_reported(monkeypatch: pytest.MonkeyPatch) ->
     death = "the worker on kactors.raft, schedule 1, was killed by SIGKILL, "
     assert f"{death}and is run once more" in result.stderr
     assert f"{death}again: this run is missing" in result.stderr
-    assert result.stdout.startswith("INCONCLUSIVE: 2 runs are missing\n  warning: these runs are")
+    assert result.stdout.startswith("INCONCLUSIVE: 2 runs are missing\n  gap: these runs are")
 
 
 @pytest.mark.usefixtures("jobs_here")

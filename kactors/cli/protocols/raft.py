@@ -151,7 +151,8 @@ def hunt_command(
       0  every run passed
       1  a run violated a property
       2  usage error
-      3  inconclusive: nothing was tested, runs are missing or unfinished, or it was interrupted
+      3  inconclusive: there is a gap in what was tested, runs are missing or unfinished, or it was
+         interrupted
     """
     runner, runs = search.runner, search.runs_wanted
     with runner.enforced():
@@ -219,7 +220,7 @@ def _scope(
         raise click.BadParameter(str(problem), param_hint="'--implementation'") from None
     if hasattr(tested, "summary"):
         echo(tested.summary, err=True)
-    kinds = kinds_named(faults, tested)
+    kinds = kinds_named(faults, tested, members)
     return Scope(members, only == "safety", specification, aimed, kinds)
 
 
@@ -286,7 +287,7 @@ def replay(
       0  the run passed
       1  the run violated a property
       2  usage error
-      3  inconclusive: the run was ended early, or its history was too hard to check
+      3  inconclusive: the run has a gap, was ended early, or its history was too hard to check
     """
     with search_errors():
         scope = _scope(implementation, members, only, faults, specification, aimed=aimed)
@@ -325,8 +326,8 @@ def replay(
     judgement = judge(
         outcome.coverage, findings=findings, acceptance=acceptance, reports_unused=is_whole
     )
-    for warning in judgement.warnings:
-        echo(f"warning: {warning.with_id}", err=True)
+    for remark in judgement.remarks:
+        echo(remark.with_kind, err=True)
     for finding in outcome.accepted_findings:
         echo(f"accepted: {finding.with_id}", err=True)
     context.exit(judgement.exit_status)

@@ -16,7 +16,7 @@ from kactors.testing.etcd.run import EtcdOutcome, run
 from kactors.testing.etcd.schedule import Schedule
 from kactors.testing.etcd.storm import storm
 from kactors.testing.raft.schedules.dice import Dice
-from kactors.testing.raft.survive import require
+from kactors.testing.raft.verdict import conclude
 
 _KEY = 0xE7CD
 
@@ -105,7 +105,7 @@ def hunt(
     if result.found is None:
         lack = "no request was answered: make more runs, or give the schedules fewer faults"
         answers = Evidence("operation-acknowledged", lack, result.answered > 0)
-        require((answers, *fault_evidence(result.counts)))
+        conclude((), (answers, *fault_evidence(result.counts)))
     return result
 
 

@@ -29,7 +29,6 @@ from kactors.testing.raft.adapters.protocol import Seat as Seat
 from kactors.testing.raft.adapters.protocol import Storage as Storage
 from kactors.testing.raft.adapters.traits import Trait as Trait
 from kactors.testing.raft.errors import HarnessError as HarnessError
-from kactors.testing.raft.errors import Inconclusive as Inconclusive
 from kactors.testing.raft.errors import InvalidSchedule as InvalidSchedule
 from kactors.testing.raft.errors import NotChecked as NotChecked
 from kactors.testing.raft.run import RaftOutcome as RaftOutcome
@@ -52,6 +51,7 @@ from kactors.testing.raft.subject import shrink as shrink
 from kactors.testing.raft.survive import PropertyBroken as PropertyBroken
 from kactors.testing.raft.survive import explain as explain
 from kactors.testing.raft.survive import survives as survives
+from kactors.testing.raft.verdict import Inconclusive as Inconclusive
 lazy from kactors.checking.raft_specification import Deviation as Deviation
 lazy from kactors.checking.raft_specification import Specification as Specification
 lazy from kactors.checking.raft_view import Ack as Ack

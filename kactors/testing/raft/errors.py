@@ -8,11 +8,7 @@ class HarnessError(KactorsError):
 
 
 class NotChecked(UserWarning):
-    """A test has passed, but something was not checked or was ignored."""
-
-
-class Inconclusive(HarnessError):
-    """A test has not passed, because a run has ended at a limit or too little was tested."""
+    """A test has passed, with a warning about something that was not checked."""
 
 
 class InvalidSchedule(HarnessError, ValueError):

@@ -1,8 +1,8 @@
 """Runs one schedule, from the first election to the recovery."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from typing import Any
+from typing import Any, Final
 
 import attrs
 
@@ -21,7 +21,7 @@ from kactors.testing.raft.adapters.protocol import Testable
 from kactors.testing.raft.checks.progress_phase import run_progress_phase
 from kactors.testing.raft.checks.recovery_phase import run_recovery_phase
 from kactors.testing.raft.checks.specification import compared
-from kactors.testing.raft.schedules.schedule import Calm, Schedule, Tally
+from kactors.testing.raft.schedules.schedule import Calm, Origin, Schedule, Tally
 from kactors.testing.raft.simulation.injector import Injector
 from kactors.testing.raft.simulation.recorder import Recorder
 from kactors.testing.raft.simulation.world import Broken, Ignored, World
@@ -31,6 +31,12 @@ _MS = 1_000_000
 #: Election timeouts for which a fault waits for its moment.
 _WAIT_TIMEOUTS = 3
 _NOT_COMPARED = "no step was compared with the specification: pass trace events to Seat.observe"
+#: By the origin of a schedule, the cases in which gaps are no more than warnings.
+_CASES: Final[Mapping[Origin, Mapping[str, str]]] = {
+    Origin.WRITTEN: {"restarts-not-tested": "chosen"},
+    Origin.NAMED: {"restarts-not-tested": "chosen", "liveness-not-checked": "drawn"},
+    Origin.DRAWN: {"liveness-not-checked": "drawn"},
+}
 
 
 @attrs.frozen(eq=False)
@@ -142,6 +148,7 @@ def run(
                     recover(world, schedule.calm)
                 world.check_logs()
             world.clients.check_history()
+            world.check_survived()
         except Broken as broken:
             violation = broken.violation
             world.note(violation.member, "violation", str(violation))
@@ -162,12 +169,19 @@ def run(
         terms=max(world.observer.leaders, default=0),
         history=tuple(clients.history()) if with_history else (),
         probes=world.coverage.states,
-        limits=(*world.limits, *history_limits(accepted)),
+        limits=(*limits_of(world, schedule), *history_limits(accepted)),
         ignored=dict.fromkeys(world.accepted, 1),
         unfinished=world.unfinished,
         undecided=world.undecided,
         accepted_findings=accepted,
     )
+
+
+def limits_of(world: World, schedule: Schedule) -> Iterator[Notice]:
+    """Yield what a run could not check, which is a gap only as far as the user has asked for it."""
+    cases = _CASES[schedule.origin]
+    for limit in world.limits:
+        yield limit.in_case(cases.get(limit.code, limit.case))
 
 
 def recover(world: World, calm: Calm) -> None:

@@ -17,7 +17,6 @@ from kactors.search.replay_file import Explanation, SavedFailure, SubjectSource,
 from kactors.search.runner import Runner
 from kactors.search.subject_hunt import FailedSchedule
 from kactors.search.user_code import Reference, import_from
-from kactors.testing.raft.adapters.class_adapter import ClassRaft
 from kactors.testing.raft.adapters.load import load_implementation
 from kactors.testing.raft.checks.adapter_check import (
     NOT_REPEATABLE,
@@ -28,7 +27,7 @@ from kactors.testing.raft.checks.adapter_check import (
 )
 from kactors.testing.raft.run import RaftOutcome
 from kactors.testing.raft.saved_schedule import read_schedule
-from kactors.testing.raft.schedules.schedule import Kind, Schedule
+from kactors.testing.raft.schedules.schedule import Schedule
 from kactors.testing.raft.subject import EVERYTHING, RaftSubject, Scope
 from kactors.testing.raft.survive import NoViolation, explain
 
@@ -73,7 +72,9 @@ class RaftSource(SubjectSource):
         """Return the name of the implementation, the schedule, and the sizes for shrinking."""
         sizes = {"members": self.scope.members} if self.scope.members else {}
         name = Reference.parse(self.implementation).moved(relative_to_here)
-        return {"implementation": name, **sizes, "schedule": cattrs.unstructure(schedule)}
+        fields = cattrs.unstructure(schedule)
+        del fields["origin"]  # the file lists the faults, whoever has chosen them
+        return {"implementation": name, **sizes, "schedule": fields}
 
     @classmethod
     def from_saved(cls, saved: SavedFailure, scratch: Path) -> tuple[Self, Schedule]:
@@ -205,11 +206,3 @@ class RaftSource(SubjectSource):
         if scope.specification:
             words.append("--spec")
         return join(words)
-
-    def can_affect(self, kind: Kind) -> bool:
-        """Return whether a kind of fault can have an effect on the implementation at all."""
-        # A plain class saves its whole state as one record, so none of its writes can be torn.
-        tested = load_implementation(self.implementation)
-        if isinstance(tested, ClassRaft):
-            return kind is not Kind.TORN_WRITE
-        return kind not in getattr(tested, "without_effect", ())

@@ -22,13 +22,14 @@ from kactors.testing.raft.adapters.load import implementation_of
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Capability, Testable
 from kactors.testing.raft.checks.adapter_check import untested_sizes
-from kactors.testing.raft.run import recover, run_evidence
+from kactors.testing.raft.run import limits_of, recover, run_evidence
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import Calm, Kind, RaftFault, Schedule, Target, fitted
 from kactors.testing.raft.simulation.injector import Injector
 from kactors.testing.raft.simulation.world import Broken, Ignored, World
 from kactors.testing.raft.subject import Scope
-from kactors.testing.raft.survive import NoViolation, explain, require, warn_of, with_pytests
+from kactors.testing.raft.survive import NoViolation, explain
+from kactors.testing.raft.verdict import conclude, with_pytests
 
 _MS = 1_000_000
 _TIMEOUT_MS = 1000
@@ -44,7 +45,7 @@ class RaftMachine(RuleBasedStateMachine):
     implementation: ClassVar[Testable] = OURS
     #: The cluster sizes; by default all in which the implementation works.
     sizes: ClassVar[tuple[int, ...]] = ()
-    #: The ids of accepted findings and warnings, as for ``--accept``.
+    #: The ids of accepted findings, gaps and warnings, as for ``--accept``.
     accepted: ClassVar[Sequence[str]] = ()
 
     def __init__(self) -> None:
@@ -214,8 +215,9 @@ class RaftMachine(RuleBasedStateMachine):
             # A known failure ends the run, but the history until then is still checked.
             self.broken = self.world.observer.broken is not None
             self._step(self.world.clients.check_history)
-        accepted = self._scope.accepted
-        warn_of((*untested_sizes(self._tested, self._scope.members), *self.world.limits), accepted)
-        if not self.broken:
+            self._step(self.world.check_survived)
+        if self.world.observer.broken is None:  # or else the test has failed already
+            sizes = untested_sizes(self._tested, self._scope.members)
+            remarks = (*sizes, *limits_of(self.world, self.schedule))
             findings = (violation.finding for violation in self.world.accepted.values())
-            require(run_evidence(self.world), accepted, findings)
+            conclude(remarks, run_evidence(self.world), self._scope.accepted, findings)

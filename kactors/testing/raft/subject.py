@@ -31,11 +31,16 @@ from kactors.testing.raft.errors import InvalidSchedule
 from kactors.testing.raft.run import RaftOutcome, run, run_evidence
 from kactors.testing.raft.schedules.aimed_storm import aimed_storm_for
 from kactors.testing.raft.schedules.dice import Dice
-from kactors.testing.raft.schedules.fault_choice import kinds_named, with_only_kinds
+from kactors.testing.raft.schedules.fault_choice import (
+    kinds_named,
+    untested_named_kinds,
+    with_only_kinds,
+)
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.schedule import (
     Calm,
     Kind,
+    Origin,
     RaftFault,
     Schedule,
     Tally,
@@ -44,7 +49,7 @@ from kactors.testing.raft.schedules.schedule import (
     fitted,
 )
 from kactors.testing.raft.schedules.storm import storm
-from kactors.testing.raft.survive import require, warn_of, with_pytests
+from kactors.testing.raft.verdict import conclude, with_pytests
 
 _MILD: Final = Knobs()
 
@@ -61,7 +66,7 @@ class Scope:
         aimed: odd numbers are aimed storms, as in ``kactors raft hunt``; five of six for a Raft
             with its own I/O, whose random storms are costly.
         faults: the only kinds of faults; empty for all.
-        accepted: the ids of accepted findings and warnings, as for ``--accept``.
+        accepted: the ids of accepted findings, gaps and warnings, as for ``--accept``.
     """
 
     members: tuple[int, ...] = ()
@@ -93,7 +98,7 @@ class Scope:
     def prepare(self, drawn: Schedule, implementation: Implementation) -> Schedule:
         """Return a schedule that was just drawn, as it suits the implementation and this scope."""
         working = attrs.evolve(self, members=working_sizes(implementation, self.members))
-        return working.limit(fitted(drawn, implementation))
+        return working.limit(fitted(attrs.evolve(drawn, origin=Origin.DRAWN), implementation))
 
 
 #: All schedules that storms draw.
@@ -185,7 +190,8 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
     def with_faults(self, names: Sequence[str]) -> Self:
         """Return a subject whose schedules have only the named faults."""
         narrowed = copy(self)
-        narrowed.scope = attrs.evolve(self.scope, faults=kinds_named(names, self.implementation))
+        kinds = kinds_named(names, self.implementation, self.scope.members)
+        narrowed.scope = attrs.evolve(self.scope, faults=kinds)
         return narrowed
 
     def signature(self, outcome: RaftOutcome) -> str | None:
@@ -264,7 +270,7 @@ def hunt(
 ) -> Hunt:
     """Run schedules until one violates a property.
 
-    What the runs could not check becomes a warning of the category `NotChecked`.
+    Warnings become Python warnings of the category `NotChecked`.
 
     A violation raises no exception, so assert that `Hunt.found` is None.
 
@@ -273,10 +279,11 @@ def hunt(
         numbers: the numbers of the schedules, for instance ``range(1000)``.
         implementation: an adapter, a plain class, or a module that starts members.
         scope: the restrictions for the schedules.
-        accepted: ids of findings and warnings to accept, besides those in `Scope.accepted`.
+        accepted: ids of findings, gaps and warnings to accept, besides those in `Scope.accepted`.
 
     Raises:
-        Inconclusive: no run has failed, but evidence is missing, such as a committed write.
+        Inconclusive: no run has failed, but there is a gap, or evidence such as a committed write
+            is missing.
 
     Example:
         Without ``implementation``, kactors' own Raft is tested.
@@ -300,10 +307,13 @@ def hunt(
     )
     lacks = [needed.warning for needed in evidence if not needed.observed]
     result.limits += tuple(untested_sizes(subject.implementation, scope.members))
-    result.limits += tuple(own.unused(result.accepted_findings, (*result.limits, *lacks)))
-    warn_of(result.limits, scope.accepted)
     if result.found is None:
-        require(evidence, scope.accepted, result.accepted_findings)
+        result.limits += tuple(untested_named_kinds(scope.faults, faults))
+    result.limits += tuple(own.unused(result.accepted_findings, (*result.limits, *lacks)))
+    findings = [*result.accepted_findings]
+    if result.found is not None:
+        findings.append(subject.finding(result.found))
+    conclude(result.limits, evidence, scope.accepted, findings)
     return result
 
 

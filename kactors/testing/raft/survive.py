@@ -2,34 +2,35 @@
 
 import inspect
 import tempfile
-import warnings
 import zlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
+from typing import Final
 
 import attrs
 
 from kactors.checking.raft_violations import Violation
 from kactors.console.git_ignore import make_ignored_folder
 from kactors.console.redaction.files import replace_report
-from kactors.evidence.acceptance import Acceptance
 from kactors.evidence.notice import Notice
-from kactors.evidence.verdict import Coverage, Evidence, Judgement, judge
 from kactors.search.signatures import refined
 from kactors.testing.raft.adapters.class_adapter import ClassRaft
 from kactors.testing.raft.adapters.load import implementation_of
 from kactors.testing.raft.adapters.ours import OURS
 from kactors.testing.raft.adapters.protocol import Implementation, Testable
 from kactors.testing.raft.checks.adapter_check import NOT_REPEATABLE
-from kactors.testing.raft.errors import HarnessError, Inconclusive, NotChecked
+from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.report.diagnosis import hint, repetitions
 from kactors.testing.raft.report.diagram import draw
 from kactors.testing.raft.report.transcript import transcript
 from kactors.testing.raft.run import RaftOutcome, run, run_evidence
-from kactors.testing.raft.schedules.schedule import Schedule, accepted_ids
+from kactors.testing.raft.schedules.fault_choice import NAMES
+from kactors.testing.raft.schedules.schedule import Origin, Schedule
 from kactors.testing.raft.simulation.recorder import Recorder
 from kactors.testing.raft.simulation.world import Conduct
-from kactors.testing.sweeps.caller import Caller
+from kactors.testing.raft.verdict import conclude, with_pytests
+
+_IMPOSSIBLE: Final = "fault-impossible"
 
 
 class PropertyBroken(AssertionError):
@@ -63,54 +64,40 @@ def survives(
 ) -> RaftOutcome:
     """Run ``schedule``, and return its outcome; raise `PropertyBroken` on a violation.
 
-    What the run could not check becomes a warning of the category `NotChecked`.
+    Warnings become Python warnings of the category `NotChecked`.
 
     Args:
         schedule: the faults and settings.
         implementation: an adapter, a plain class, or a module that starts members.
         pages: the directory for the diagram of a failure; by default that for temporary files.
-        accepted: ids of findings and warnings to accept, besides those in `Schedule.accepted`.
+        accepted: the ids to accept, besides those in `Schedule.accepted`.
 
     Raises:
         PropertyBroken: a property does not hold.
-        Inconclusive: the run has ended at a limit, or its history was too hard to check.
+        Inconclusive: the run has a gap, has ended at a limit, or has a history that was too hard
+            to check.
     """
     schedule = attrs.evolve(schedule, accepted=(*schedule.accepted, *with_pytests(accepted)))
     outcome = run(schedule, implementation)
     if outcome.violation is not None:
         raise explain(schedule, implementation, pages=pages)
-    warn_of(outcome.limits, schedule.accepted)
-    require(run_evidence(outcome), schedule.accepted, outcome.accepted_findings)
+    remarks = (*outcome.limits, *_written_without_effect(outcome))
+    conclude(remarks, run_evidence(outcome), schedule.accepted, outcome.accepted_findings)
     return outcome
 
 
-def with_pytests(accepted: Iterable[str] = ()) -> tuple[str, ...]:
-    """Return accepted ids together with those of ``--kactors-accept``, if pytest runs a test."""
-    return (*accepted_ids(accepted), *(rule.value for rule in Caller.current().acceptance.rules))
-
-
-def _judge(coverage: Coverage, accepted: Iterable[str], passed_over: Iterable[Notice]) -> Judgement:
-    """Return the verdict of runs without a violation, and let pytest list what is accepted."""
-    acceptance = Acceptance.of(with_pytests(accepted))
-    judgement = judge(coverage, findings=passed_over, acceptance=acceptance, reports_unused=False)
-    Caller.current().on_verdict(attrs.evolve(judgement, reason="", warnings=()))
-    return judgement
-
-
-def require(
-    evidence: Iterable[Evidence], accepted: Iterable[str] = (), passed_over: Iterable[Notice] = ()
-) -> None:
-    """Raise `Inconclusive` if evidence is missing, unless the id of that warning is accepted."""
-    judgement = _judge(Coverage().requiring(*evidence), accepted, passed_over)
-    if judgement.verdict != "held":
-        ids = "".join(f" [{warning.id}]" for warning in judgement.warnings)
-        raise Inconclusive(f"the test is inconclusive, because {judgement.reason}{ids}")
-
-
-def warn_of(limits: Iterable[Notice], accepted: Iterable[str] = ()) -> None:
-    """Warn the caller of the calling function of what was not checked, unless it is accepted."""
-    for limit in _judge(Coverage(limits=tuple(limits)), accepted, ()).warnings:
-        warnings.warn(NotChecked(limit), stacklevel=3)
+def _written_without_effect(outcome: RaftOutcome) -> Iterator[Notice]:
+    """Yield a gap for each kind of fault that a test lists, and that had no effect."""
+    if outcome.schedule.origin is not Origin.WRITTEN or outcome.accepted_findings:
+        return  # an accepted finding may have ended the run
+    left_out = {limit.fields["fault"] for limit in outcome.limits if limit.code == _IMPOSSIBLE}
+    for kind, count in outcome.tally.counts.items():
+        if count.armed and not count.felt and kind in NAMES and kind.label not in left_out:
+            text = (
+                f"the fault {kind.label} had no effect, so it was not tested: "
+                "give it another time, target or span, or remove it from the schedule"
+            )
+            yield Notice("fault-without-effect", text, fault=kind.label)
 
 
 def explain(
@@ -123,7 +110,7 @@ def explain(
     """Repeat a failing schedule; return the exception with an explanation.
 
     Args:
-        with_limits: False leaves the warnings about what was not checked to the caller.
+        with_limits: False leaves the notices about what was not checked to the caller.
 
     Raises:
         NoViolation: the schedule does not fail.
@@ -142,7 +129,7 @@ def explain(
     if damage:
         details.append(damage)
     opening = f"{cause}\n\n" if cause else ""
-    limits = [f"Warning: {sentence.removesuffix('.')}." for sentence in outcome.limits]
+    limits = [f"{one.kind.title()}: {one.removesuffix('.')}." for one in outcome.limits]
     # Each failure that a hunt tells apart has its own file.
     signature = refined(violation.invariant, violation.place)
     mark = zlib.crc32(f"{implementation.name} {signature}".encode())
@@ -221,5 +208,7 @@ def headline(name: str, violation: Violation) -> str:
     invariant = violation.invariant
     if violation.is_exception:
         return f"No member of {name} may stop by itself."
+    if violation.survived is not None:
+        return f"No thread or task of {name} may fail or be stuck."
     kind, colon, detail = invariant.partition(": ")
     return f"{name} violates {kind}: {detail}." if colon else f"{name} violates this rule: {kind}."

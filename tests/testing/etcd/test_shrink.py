@@ -3,6 +3,7 @@
 import attrs
 import pytest
 
+from kactors.evidence.verdict import Coverage, judge
 from kactors.faults import At, Bounce, FaultPlan, For, Isolate
 from kactors.testing.etcd import (
     EtcdOutcome,
@@ -110,7 +111,10 @@ def test_what_breaks_nothing_cannot_be_made_smaller() -> None:
 def test_the_id_of_a_violation_has_its_promise_and_its_detail() -> None:
     failed = outcome(Schedule(), Violation(Promise.ONE_STATE, "Any text.", "keys"))
 
-    assert StoreSubject().finding(failed).id == "etcd-violation:one-state:keys"
+    finding = StoreSubject().finding(failed)
+
+    assert finding.id == "etcd-violation:one-state:keys"
+    assert judge(Coverage(), findings=[finding]).exit_status == 1
 
 
 def test_a_hunt_without_an_answer_is_inconclusive() -> None:

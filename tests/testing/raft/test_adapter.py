@@ -2,13 +2,16 @@
 
 from typing import Any
 
+import attrs
 import pytest
 
 from kactors.testing.raft import (
     AIMED,
     Adapter,
     Calm,
+    Inconclusive,
     Knobs,
+    NotChecked,
     Schedule,
     Seat,
     Trait,
@@ -20,6 +23,7 @@ from kactors.testing.raft import (
 from kactors.testing.raft.adapters.meanings import Other
 from kactors.testing.raft.checks.coverage import possible_states
 from kactors.testing.raft.run import recover
+from kactors.testing.raft.schedules.schedule import Origin
 from kactors.testing.raft.simulation.world import World
 from tests.guides.programs import load
 
@@ -118,15 +122,17 @@ def test_a_leader_may_step_back_and_then_send_one_entry_with_each_heartbeat(calm
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [40, pytest.param(193, marks=pytest.mark.nightly)])
-@pytest.mark.reports("liveness-not-checked")
+@pytest.mark.reports("liveness-not-checked", "liveness-not-checked/drawn")
 def test_leaders_that_rare_heartbeats_depose_need_not_catch_up(number: int) -> None:
     class Untimed(Timed):
         traits = frozenset()
 
-    outcome = run(nth_schedule(0, number, Untimed, AIMED), Untimed)
+    drawn = nth_schedule(0, number, Untimed, AIMED)
 
-    assert outcome.violation is None
-    assert "with heartbeats as rare as elections" in outcome.limits[0]
+    with pytest.warns(NotChecked, match="with heartbeats as rare as elections"):
+        survives(drawn, Untimed)
+    with pytest.raises(Inconclusive, match="with heartbeats as rare as elections"):
+        survives(attrs.evolve(drawn, origin=Origin.WRITTEN), Untimed)
 
 
 @pytest.mark.slow

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from kactors.testing.raft import Kind, Knobs, NotChecked, RaftFault, Schedule, run, survives
+from kactors.testing.raft import Inconclusive, Kind, Knobs, RaftFault, Schedule, run, survives
 from kactors.testing.raft.checks.adapter_check import BrokenImplementation, check_adapter
 from kactors.testing.raft.simulation.recorder import Recorder
 from tests.guides.programs import load
@@ -53,6 +53,6 @@ def test_an_adapter_is_told_that_its_own_entries_need_empty_data(
 
 @pytest.mark.parametrize("kind", [Kind.LOSE_DISK, Kind.COMPACT, Kind.ANY_TRANSFER, Kind.HINT])
 @pytest.mark.reports("fault-impossible")
-def test_a_fault_that_an_adapter_cannot_be_given_is_left_out_with_a_warning(kind: Kind) -> None:
-    with pytest.warns(NotChecked, match=f"{kind.label} was left out of the schedule"):
+def test_a_fault_that_an_adapter_cannot_be_given_is_a_gap(kind: Kind) -> None:
+    with pytest.raises(Inconclusive, match=f"{kind.label} was left out of the schedule"):
         survives(Schedule(faults=(RaftFault(kind),), warm_up_ms=0), RAFT)

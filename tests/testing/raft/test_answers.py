@@ -148,7 +148,6 @@ def test_the_answers_of_an_adapter_are_checked(result, rule, by_future):
     assert broken(answering(result, by_future=by_future)) == rule
 
 
-@pytest.mark.reports("answers-not-checked")
 def test_an_answer_that_is_not_understood_is_reported():
     assert (
         "type float were not understood"

@@ -152,8 +152,7 @@ def test_the_argument_of_tick_means_what_it_does_whatever_its_name(style: str, n
 
 
 @pytest.mark.slow
-@pytest.mark.reports("tick-guessed")
-def test_a_meaning_that_no_experiment_confirms_is_a_warning() -> None:
+def test_a_meaning_that_no_experiment_confirms_is_named() -> None:
     class Counting(student_raft.Elapsing):
         def onTimer(self, dt: float) -> Any:  # noqa: N802 - as students write it
             del dt

@@ -124,6 +124,7 @@ def hunted(cls: type[Any], *options: str) -> tuple[int, dict[str, Any]]:
     return result.exit_code, json.loads(result.stdout)
 
 
+@pytest.mark.reports("raft-violation")
 def test_a_failed_first_check_is_an_ordinary_failure() -> None:
     status, body = hunted(Unsaved, "--members", "4:5")
 
@@ -302,7 +303,6 @@ def test_the_option_that_a_report_names_reveals_the_next_failure() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:.*could not be confirmed under a leader")
 @pytest.mark.parametrize(
     ("cls", "pattern"),
     [
@@ -315,7 +315,8 @@ def test_a_run_goes_on_after_an_accepted_failure(cls: type[Any], pattern: str) -
     with pytest.raises(PropertyBroken) as failure:
         survives(Schedule(seed=1), cls)
 
-    outcome = survives(Schedule(seed=1), cls, accepted=[pattern])
+    # Without a leader, the timeout cannot be confirmed.
+    outcome = survives(Schedule(seed=1), cls, accepted=[pattern, "election-timeout-uncertain"])
 
     assert outcome.ignored[failure.value.violation.finding.id] == 1
     assert outcome.virtual_s > 5
@@ -349,7 +350,7 @@ def test_accepted_ids_are_printed_as_python_and_may_not_be_empty() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.reports("single-member-not-tested")
+@pytest.mark.reports("single-member-not-tested", "single-member-not-tested/drawn")
 def test_a_class_that_cannot_work_alone_gets_larger_clusters_everywhere() -> None:
     def sizes(cls: type[Any]) -> set[int]:
         return {nth_schedule(0, number, cls).knobs.members for number in range(40)}
@@ -365,7 +366,9 @@ def test_a_class_that_cannot_work_alone_gets_larger_clusters_everywhere() -> Non
 
     is_larger()
     assert begun(Sociable, members=1).world.knobs.members > 1
-    assert "only larger clusters" in " ".join(hunted(Sociable, "--runs", "1")[1]["warnings"])
+    status, body = hunted(Sociable, "--runs", "1")
+    assert (status, "only larger clusters" in " ".join(body["warnings"])) == (0, True)
+    assert hunted(Sociable, "--runs", "1", "--members", "1:2")[0] == 3
     assert hunted(Sociable, "--members", "1")[0] == 1
 
 

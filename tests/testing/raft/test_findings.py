@@ -12,7 +12,17 @@ from kactors.search.campaign import Campaign
 from kactors.search.limits import TimeUp
 from kactors.search.run_summary import run_of
 from kactors.search.runner import Runner
-from kactors.testing.raft import OURS, Calm, Inconclusive, Knobs, Schedule, hunt, run, survives
+from kactors.testing.raft import (
+    OURS,
+    Calm,
+    Inconclusive,
+    Knobs,
+    Schedule,
+    hunt,
+    run,
+    survives,
+    verdict,
+)
 from kactors.testing.raft.checks import adapter_check
 from kactors.testing.raft.checks.progress_phase import Progress
 from kactors.testing.raft.checks.recovery_phase import Goal
@@ -22,7 +32,6 @@ from kactors.testing.raft.report.hunt_report import conclude, states_json
 from kactors.testing.raft.simulation.world import Broken, Conduct, World, violation_by
 from kactors.testing.raft.source import RaftSource
 from kactors.testing.raft.subject import RaftSubject
-from kactors.testing.raft.survive import require
 from kactors.testing.sweeps.caller import Caller
 from tests.testing.raft.test_explanations import Raising, RaisingTwice, Unsaved, hunted, kactors
 from tests.testing.raft.test_progress_phase import Undeclared
@@ -51,7 +60,6 @@ def verdict_of(*outcomes, accepted=(), checks=()):
     return conclude(RaftSource(), campaign, runner, 1, "", checks)[1]
 
 
-@pytest.mark.reports("raft-violation")
 @pytest.mark.parametrize(
     ("check", "cause", "is_stuck"),
     [
@@ -139,11 +147,13 @@ def test_each_failure_of_the_calibration_has_to_be_accepted():
     raft = SimpleNamespace(violations=[TWO_VOTES, violation_by(1, KeyError())])
     ids = [TWO_VOTES.finding.id]
 
-    require(adapter_check.hunt_evidence(raft, Acceptance.of([*ids, "member-stopped"]), 1))
+    verdict.conclude(
+        (), adapter_check.hunt_evidence(raft, Acceptance.of([*ids, "member-stopped"]), 1)
+    )
     with pytest.raises(
         Inconclusive, match=r"calibration, .* The failure: Member 1 raised KeyError"
     ):
-        require(adapter_check.hunt_evidence(raft, Acceptance.of(ids), 1))
+        verdict.conclude((), adapter_check.hunt_evidence(raft, Acceptance.of(ids), 1))
 
 
 def test_an_undecided_history_passes_in_python_only_if_that_is_accepted(passed, monkeypatch):

@@ -101,7 +101,6 @@ def test_a_stated_timeout_counts_and_is_compared_with_the_measured_one():
         ClassRaft(Plain, election_timeout=0)
 
 
-@pytest.mark.reports("election-timeout-uncertain")
 def test_heartbeats_that_are_as_rare_as_elections_are_reported():
     class Rare(Plain):
         def replicate(self, peer):

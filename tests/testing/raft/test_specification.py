@@ -68,7 +68,6 @@ def test_a_term_from_the_reply_to_a_snapshot_is_no_deviation():
     assert run(nth_schedule(0, 806, scope=Scope(specification=True))).violation is None
 
 
-@pytest.mark.reports("specification-not-compared")
 def test_a_raft_that_reports_no_steps_is_said_not_to_be_compared():
     schedule = with_specification(Schedule(calm=Calm.NONE))
 

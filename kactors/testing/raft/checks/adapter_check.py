@@ -169,7 +169,7 @@ def working_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) -
 
 
 def untested_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) -> list[Notice]:
-    """Return a warning if `working_sizes` leaves out a size."""
+    """Return a notice if `working_sizes` leaves out a size; a gap if the user has asked for it."""
     if working_sizes(implementation, sizes) == sizes:
         return []
     name = implementation.name
@@ -178,4 +178,4 @@ def untested_sizes(implementation: Implementation, sizes: tuple[int, ...] = ()) 
         "let a member without peers elect itself, or ask only for larger sizes (on the command "
         "line, with --members)"
     )
-    return [Notice("single-member-not-tested", text)]
+    return [Notice("single-member-not-tested", text, case="" if sizes else "drawn")]

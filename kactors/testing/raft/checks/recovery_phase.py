@@ -104,14 +104,15 @@ class Tenures:
         self._has_lasted |= bool(term) and world.now_ns > self._due_ns
 
     def excuse(self, goal: str, term: int) -> None:
-        """End the check with a warning if the knobs may have deposed the leaders since ``term``."""
+        """End the check with a notice if the knobs may have deposed the leaders since ``term``."""
         world = self._world
         is_deposed = not self._has_lasted and sum(led > term for led in world.observer.leaders) > 1
         if is_deposed and not hears_in_time(world) and Trait.PROMPT not in world.rulebook.traits:
             world.check_logs()
             text = "with heartbeats as rare as elections, no leader lasted until all had caught up"
             warning = (
-                f"the liveness of some runs was not checked: {text}; send heartbeats more often"
+                f"the liveness of some runs was not checked: {text}; "
+                "lower `heartbeat_ticks` of the Knobs, or send heartbeats more often"
             )
             world.warn(Notice("liveness-not-checked", warning))
             raise Ignored(Violation.of(goal, text, 0))

@@ -83,7 +83,8 @@ class Survey:
         tolerated: the reasons why calls were refused that the members did without.
         errors: clauses about the members' exceptions.
         shadowed: the members' own packages in whose place they got those of kactors.
-        leftovers: a warning about files of an earlier run; empty if there are none.
+        leftovers: a sentence about files of an earlier run; empty if there are none.
+        turned_off: the parts of the state for which ``STATE`` has None.
     """
 
     layout: Layout
@@ -100,6 +101,7 @@ class Survey:
     shadowed: tuple[str, ...]
     uses_peers: bool
     leftovers: str
+    turned_off: tuple[str, ...]
 
 
 class _SurveyWorld(HostedWorld):
@@ -154,7 +156,7 @@ class _SurveyWorld(HostedWorld):
     def causes(self) -> tuple[str, ...]:
         """Return the first exceptions that the members did not handle, or else have printed."""
         printed = {text: None for one in self.running for text in one.core.printed_mistakes()}
-        unhandled = [f"a member did not handle {text}" for text in self.errors.values()]
+        unhandled = [f"a member did not handle {error.summary}" for error in self.errors.values()]
         return tuple(unhandled or (f"a member printed {text}" for text in printed))[:3]
 
     def written(self) -> list[str]:
@@ -165,7 +167,7 @@ class _SurveyWorld(HostedWorld):
         return sorted(name for name in entries if entries[name] and "__pycache__" not in name)
 
     def leftovers(self) -> str:
-        """Return a warning if the machine has some of those files, too."""
+        """Return a sentence if the machine has some of those files, too."""
         names = ", ".join([*filter(os.path.isfile, self.written())][:3])
         return names and (
             f"the members write files that already exist, such as {names}, so they may begin with "
@@ -205,8 +207,8 @@ def _noticing[WorldT: HostedWorld](world: WorldT) -> Iterator[WorldT]:
     """Close a world after its run, and pass on to the implementation what has gone wrong in it."""
     with closing(world):
         yield world
-    world.implementation.violations += world.accepted.values()
-    world.implementation.unhandled |= world.errors
+        survived = list(world.survived())
+    world.implementation.violations += (*world.accepted.values(), *survived)
 
 
 def _copy(part: str, value: Any) -> Any:
@@ -294,6 +296,7 @@ def survey(implementation: "HostedRaft", members: int) -> Survey:
             shadowed=world.glue.shadowed(),
             uses_peers=world.glue.uses_peers(),
             leftovers=world.leftovers(),
+            turned_off=tuple(part for part, pointer in world.glue.pointers.items() if not pointer),
         )
 
 

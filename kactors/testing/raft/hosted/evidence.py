@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 
 from kactors.interpreter.source_files import is_foreign
 from kactors.programs.current import current
-from kactors.programs.processes.background_errors import NETWORK_ERRORS
+from kactors.programs.processes.harmless_errors import is_of_network
 from kactors.runtime.frames import awaiting, calling
 from kactors.search.error_locations import lines_of, location_of
 from kactors.storage.disk_faults import DiskOperation
@@ -121,7 +121,7 @@ class Evidence(Recorder):
         """Keep the traceback of the first exception of each type and place."""
         if (kind := f"{type(error).__name__} {location_of(error)}") not in self._unhandled:
             self._unhandled[kind] = Unhandled(
-                isinstance(error, NETWORK_ERRORS),
+                is_of_network(error),
                 member.world.now_ns,
                 member.member,
                 describe_exception(error),

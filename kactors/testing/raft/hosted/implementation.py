@@ -12,7 +12,7 @@ The harness knows nothing else about such a Raft, so `HostedRaft` begins with a 
   ``STATE`` points to the parts that it does not find.
 * Unless the glue gives the election timeout, a second run isolates leaders to measure it.
 
-Whatever the calibration does not find cannot be checked, and becomes a warning in `limits`.
+Whatever the calibration does not find cannot be checked, and becomes a notice in `limits`.
 
 The harness then runs many *schedules*. A schedule is a list of faults with the settings (`Knobs`)
 of a run. `HostedRaft.fit` adapts each one to the measured timeout and to the faults that this Raft
@@ -66,7 +66,7 @@ _FIVE: Final = "It does not work with three members, so it may need five."
 _NO_PEERS: Final = (
     "start() does not use its peers, so the members may expect a fixed number of them."
 )
-# The names of the invariants that are checked, in groups, for the warnings in `_RULES`.
+# The names of the invariants that are checked, in groups, for the notices in `_RULES`.
 _OF_LEADERS: Final = (
     "one leader in a term, one vote in a term, durable votes, leader completeness, leader "
     "append-only and commits on a quorum"
@@ -98,16 +98,14 @@ class HostedRaft(Adapter):
         start_ms: the time until a new cluster has replicated a command; 0 if it never did.
         answers: whether the members confirm writes to their clients.
         saves: whether the members write files.
-        without_effect: the kinds of faults that cannot affect this Raft. For example, TCP hides
-            duplicated packets.
+        without_effect: the kinds of faults that cannot affect this Raft, each with the reason.
         tolerated: the reasons for which the simulation has refused calls of the members, who worked
             without them.
-        limits: the warnings about what cannot be checked.
+        limits: the gaps and warnings about what cannot be checked.
         fixed_size: the reason to think that only one size of cluster works; empty without one.
         libraries: the installed packages that the members use. Each member keeps its copy from run
             to run, because imports are slow.
         violations: the violated invariants that the calibration has seen.
-        unhandled: warnings about the exceptions that members did not handle in the calibration.
 
     Raises:
         BadGlue: the members cannot be started.
@@ -128,7 +126,6 @@ class HostedRaft(Adapter):
         self.limits: list[Notice] = []
         self.tolerated: tuple[str, ...] = ()
         self.violations: list[Violation] = []
-        self.unhandled: dict[Notice, str] = {}
         self.libraries = ReusedSpares()
         learn_imports(self)  # fills `libraries`
         facts = self._survey()
@@ -143,7 +140,8 @@ class HostedRaft(Adapter):
         if facts.reads:
             self.capabilities = frozenset({Capability.READS})
         # Only datagrams and calls of the harness's `rpc` can be repeated; a TCP stream cannot.
-        self.without_effect = () if facts.sends_messages else (Kind.REPLAY, Kind.DUPLICATE)
+        repetitions = () if facts.sends_messages else (Kind.REPLAY, Kind.DUPLICATE)
+        self.without_effect = dict.fromkeys(repetitions, "TCP hides repeated packets")
 
         known_ms = round(1000 * (facts.timeout or 0))  # the glue's ELECTION_TIMEOUT, in seconds
         if not facts.timeout:
@@ -175,12 +173,12 @@ class HostedRaft(Adapter):
             # Nothing has happened, perhaps because the members wait for further ones. Each survey
             # adds the failures that it sees to this object. Keep only those of the size that is
             # chosen, because the wrong size may have caused the others.
-            failures_of_three = self.violations, self.unhandled
-            self.violations, self.unhandled = [], {}
+            failures_of_three = self.violations
+            self.violations = []
             with suppress(BadGlue):
                 if (larger := survey(self, 5)).start_ms:
                     return larger
-            self.violations, self.unhandled = failures_of_three
+            self.violations = failures_of_three
         return facts
 
     @property
@@ -189,16 +187,18 @@ class HostedRaft(Adapter):
         return [part for part in _RULES if part not in self.layout.paths]
 
     def _limits(self, facts: Survey) -> Iterator[Notice]:
-        """Yield a warning for each thing that the calibration has shown to be uncheckable."""
+        """Yield a notice for each thing that the calibration has shown to be uncheckable."""
         for part in self.unobserved:
-            # Without a log, the warning about the log already names the rules of the commit index.
+            # Without a log, the notice about the log already names the rules of the commit index.
             if part != "commit_index" or "log" in self.layout.paths:
                 text = (
                     f"the {part.replace('_', ' ')} of {self.name} is not observed, so these rules "
                     f"were not checked: {_RULES[part]}; in the file that defines start(), set "
-                    f'STATE = {{"{part}": "ATTRIBUTE"}} to the attribute of a member that holds it'
+                    f'STATE = {{"{part}": "ATTRIBUTE"}} to the attribute of a member that holds '
+                    "it, or to None if it has none"
                 )
-                yield Notice("state-not-observed", text, part=part)
+                case = "chosen" if part in facts.turned_off else ""
+                yield Notice("state-not-observed", text, case=case, part=part)
         if not self.start_ms:
             yield Notice(
                 "nothing-replicated",
@@ -212,6 +212,7 @@ class HostedRaft(Adapter):
                 "submit() confirmed no write, so the answers to clients were not checked, and each "
                 "commit counts as one: let it return True only if the Raft says that the command "
                 "is committed; None is right if it only says that it has accepted it",
+                case="unconfirmed",
                 request="write",
             )
         yield from map(did_without, self.tolerated)
@@ -229,7 +230,8 @@ class HostedRaft(Adapter):
                 "restarts-not-tested",
                 f"{self.name} writes no file, so only --fault restarts its members; Raft needs its "
                 "term, vote and log after a restart, so let it save them in the folder that "
-                "start() gets",
+                "start() gets, or name the faults that it has to survive, as in "
+                "--fault partition,isolate,pause",
             )
         if not self._is_timeout_known:
             yield Notice(

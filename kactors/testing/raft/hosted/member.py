@@ -13,13 +13,15 @@ from types import TracebackType
 from typing import Any, Final
 
 from kactors.evidence.notice import Notice
+from kactors.interpreter.source_files import is_standard
 from kactors.programs.current import current, outside_of_programs
 from kactors.programs.errors import NotSimulated
 from kactors.programs.factory import make_program
-from kactors.programs.processes.background_errors import NETWORK_ERRORS
+from kactors.programs.processes.harmless_errors import is_of_network
 from kactors.runtime.frames import calling
 from kactors.runtime.statements import exception_fields
-from kactors.search.error_locations import located, location_of
+from kactors.search.error_locations import located
+from kactors.search.signatures import place_of
 from kactors.storage.disk_faults import Chance, DiskOperation
 from kactors.storage.sim_disk import SimDisk
 from kactors.testing.raft.hosted.glue import (
@@ -39,7 +41,7 @@ from kactors.testing.raft.schedules.schedule import Effect, Kind
 from kactors.testing.raft.simulation.clocks import Clocks
 from kactors.testing.raft.simulation.machine import REGISTERS, number_of
 from kactors.testing.raft.simulation.process import Process
-lazy from kactors.testing.raft.hosted.world import HostedWorld
+lazy from kactors.testing.raft.hosted.world import HostedWorld, Survived
 
 #: An answer within this time has waited neither for another member nor for the disk.
 _AT_ONCE_NS: Final = 50_000
@@ -93,6 +95,7 @@ class HostedProcess(Process):
         core: the `Life` while the member runs.
         idle_steps: the steps since the last packet, sync or change of its state.
         sent_ns: the time at which it has last sent something to a peer.
+        resumed_ns: the time at which its last pause has ended.
     """
 
     world: "HostedWorld"
@@ -105,7 +108,7 @@ class HostedProcess(Process):
         self.clocks = _HostClocks(world, self.host.machine)
         self.watch = Watch(self)
         self.promises = Promises(self)
-        self.sent_ns = -1
+        self.sent_ns = self.resumed_ns = -1
         self.idle_steps = 0
         self.host.files.make_directory(FOLDER)
         if world.evidence is not None:
@@ -145,6 +148,7 @@ class HostedProcess(Process):
     def resume(self, effect: Effect) -> None:
         """End a pause."""
         if self.pauses == [effect]:
+            self.resumed_ns = self.world.now_ns
             self.host.machine.resume()
         super().resume(effect)
 
@@ -326,19 +330,25 @@ class Life:
             world.refused(error)
         elif isinstance(error, BadGlue):
             world.unsupported = world.unsupported or error
-        elif isinstance(error, NETWORK_ERRORS):
+        elif is_of_network(error):
             self._keep_traceback(error)
         else:
             self._keep_traceback(error)
             text = f"{type(error).__name__}: {located(error)}"
             world.note(self._member.member, "answer", f"does not handle {text}")
-            # Without the message, which differs from run to run.
-            kind = f"{type(error).__name__} in {location_of(error)}"
-            warning = (
-                f"a member went on after an unhandled {kind}: fix it, or catch it if it is expected"
-            )
-            if warning not in world.errors:
-                world.errors[Notice("member-exception", warning, **exception_fields(error))] = text
+            if self._member.core is self:  # and not while its crash unwinds it
+                self._note_survived(error, text)
+
+    def _note_survived(self, error: BaseException, summary: str) -> None:
+        world, member = self._world, self._member.member
+        text = (
+            f"At {world.now_ns / 1e9:.3f} s, member {member} went on after an unhandled "
+            f"{' '.join(summary.split())}. Fix it, or catch it if it is expected."
+        )
+        finding = Notice("member-exception", text, **exception_fields(error))
+        place = place_of(error, lambda file: not is_standard(file))
+        survived = Survived.of(finding, summary, member, f"{type(error).__name__} in {place}")
+        world.errors.setdefault(finding.id, survived)
 
     def _keep_traceback(self, error: BaseException) -> None:
         if (evidence := self._world.evidence) is not None:

@@ -28,7 +28,7 @@ _COMPACTED: Final = (
 _NO_CANDIDATES: Final = (
     "no member was seen as a candidate, so one vote in a term was not checked: in the file that "
     'defines start(), set STATE = {"role": "ATTRIBUTE"} to the attribute of a member that tells '
-    "candidates from followers"
+    'candidates from followers, or STATE = {"vote": None} if there is none'
 )
 
 
@@ -54,6 +54,7 @@ class Watch:
         self.state = self._latest = State()
         self._is_looking = self._is_waiting = self._is_new = self.has_sent = False
         self._applied = self._read_ns = 0
+        self._unreadable_since_ns: int | None = None
         #: The commit index with which its log has become empty in this life, if it still is.
         self._emptied_at = 0
         #: The candidate that it has voted for in each term, and the term of the latest vote.
@@ -65,6 +66,7 @@ class Watch:
         assert life.glue is not None, "it has started the member"
         self._reader = StateReader(self._world.implementation.layout, life.glue.pointers, life.node)
         self._is_new, self._applied, self._read_ns = True, 0, self._world.now_ns
+        self._unreadable_since_ns = None
         self._world.started(life)
 
     def stopped(self) -> None:
@@ -84,7 +86,7 @@ class Watch:
         try:
             latest = self._with_placeholder_filled(self._reader.read())
         except (Exception, _Blocked) as error:  # noqa: BLE001 - it may be missing for a moment
-            if self._world.now_ns - self._read_ns > self._world.timeout_ns:
+            if self._unreadable_ns() > self._world.timeout_ns:
                 why = "it waits for a lock" if isinstance(error, _Blocked) else located(error)
                 text = (
                     f"at times a member's state could not be read: {why}; "
@@ -95,7 +97,7 @@ class Watch:
             return
         finally:
             self._is_looking = False
-        self._read_ns = self._world.now_ns
+        self._read_ns, self._unreadable_since_ns = self._world.now_ns, None
         self._member.promises.stepped(latest)
         if self._emptied_at and latest.log:
             self._check_new_beginning(latest)
@@ -119,6 +121,15 @@ class Watch:
                 self._world.after(_REST_NS, self._accept_at_rest, self._reader)
         else:
             self._accept()
+
+    def _unreadable_ns(self) -> int:
+        """Return for how long the state could not be read, since the disk or a pause held it up."""
+        member, now_ns = self._member, self._world.now_ns
+        if self._unreadable_since_ns is None:
+            self._unreadable_since_ns = now_ns
+        # A member may hold a lock, or be halfway through an update, for as long as these last.
+        held_up_until_ns = max(member.sync_done_ns, member.resumed_ns)
+        return now_ns - max(self._unreadable_since_ns, held_up_until_ns)
 
     def _is_cutting(self, before: State, state: State) -> bool:
         """Return whether a log may be in the middle of a truncation or of a compaction."""

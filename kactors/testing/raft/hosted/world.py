@@ -7,16 +7,18 @@ import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, redirect_stderr, redirect_stdout, suppress
 from inspect import currentframe
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import attrs
 
 from kactors import actors
+from kactors.checking.raft_violations import Violation
 from kactors.evidence.notice import Notice, without_details
 from kactors.programs.errors import NotSimulated
 from kactors.runtime.frames import calling
 from kactors.runtime.sim.errors import LivelockError, NeverAwaitsError
 from kactors.runtime.sim.timing import TimingName
+from kactors.runtime.sim.unhandled import DEADLOCK
 from kactors.search.error_locations import lines_text
 from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.hosted.busy_loops import preempting
@@ -41,7 +43,8 @@ _STEP_SECONDS_MAX: Final = 5.0
 _WRITTEN_IN_C: Final = (
     "power failures spared the files that SQLite, mmap or other code in C had written, so a "
     "missing sync of these was not tested: "
-    "to test it, write them with Python's own file functions"
+    "write them with Python's own file functions, or choose faults without power failures by "
+    "--fault, such as reboot and partition"
 )
 _OUT_OF_STEPS: Final = (
     f"the members have made {_STEPS_MAX:,} steps with messages or {_IDLE_FACTOR * _STEPS_MAX:,} in "
@@ -60,6 +63,23 @@ def did_without(reason: str) -> Notice:
     text = f"the members did without a call: {reason}. If they do not need it, accept this warning"
     # Without the numbers of lines, but with the dotted name of the call.
     return Notice("call-refused", text, call=without_details(reason.replace(".", " ")))
+
+
+class Survived(NamedTuple):
+    """An error of a thread or a task, after which its member has gone on.
+
+    Attributes:
+        summary: its class, its message and its line.
+    """
+
+    summary: str
+    violation: Violation
+
+    @classmethod
+    def of(cls, finding: Notice, summary: str, member: int, place: str) -> "Survived":
+        """Return the error that a finding describes; ``place`` tells it from others."""
+        rule = "no thread or task fails or is stuck"
+        return cls(summary, Violation(rule, str(finding), member, place, survived=finding))
 
 
 class _Discarded(io.BytesIO):
@@ -106,7 +126,7 @@ class HostedWorld(World):
         evidence: the recorder, if the run is to explain a failure.
         candidates: the member that each value of a vote stands for.
         sees_logs: whether the members' logs are observed.
-        errors: exceptions that members have survived, one for each type and place.
+        errors: exceptions that members have survived, by the id of their finding.
         unsupported: the first thing that a member has tried and that cannot be simulated.
         last_refusal: the latest exception of ``submit`` or ``read``, after that function's name.
         busy_steps: the steps in which a member has done more than to poll.
@@ -136,6 +156,7 @@ class HostedWorld(World):
             steps_at_one_instant_max=_STEPS_MAX,
             strict_hosts=False,
         )
+        self.machines.simulation.unhandled.silence()  # see `check_survived`
         self._kernel = self.machines.simulation.kernel
         self.timeout_ns = implementation.timeout_ms * 1_000_000
         tick_ms = max(1, implementation.timeout_ms // Knobs().election_ticks)
@@ -144,7 +165,7 @@ class HostedWorld(World):
         self.evidence = self.recorder if isinstance(self.recorder, Evidence) else None
         self.candidates: dict[str, int] = {}
         self.sees_logs = "log" in implementation.layout.paths
-        self.errors: dict[Notice, str] = {}
+        self.errors: dict[str, Survived] = {}
         self.unsupported: BaseException | None = None
         self.last_refusal = ""
         self.busy_steps = self._committed = 0
@@ -181,8 +202,10 @@ class HostedWorld(World):
         for limit in self.machines.simulation.limits_met:
             # This one names each host and file, and advises what only other tests can do.
             is_of_files = limit.code == "file-written-in-c"
-            limits.append(Notice("file-written-in-c", _WRITTEN_IN_C) if is_of_files else limit)
-        limits += self.implementation.unhandled | self.errors
+            if is_of_files:
+                limits.append(Notice("file-written-in-c", _WRITTEN_IN_C, case=limit.case))
+            elif limit.code not in {"unhandled-error", "deadlock"}:  # see `survived`
+                limits.append(limit)
         if self.unfinished:
             text = f"some runs were ended early, so their rest was not tested: {self.unfinished}"
             limits.append(Notice("runs-ended-early", text))
@@ -253,6 +276,28 @@ class HostedWorld(World):
     def check_logs(self) -> None:
         """Do nothing, because `Watch` has seen each change of a log."""
 
+    def survived(self) -> Iterator[Violation]:
+        """Yield the exceptions that members have survived and never read, and their deadlocks."""
+        members = {Address.of(member).name: member for member in self.processes}
+        # `errors` lacks those of the network, but has those that a member has read later.
+        seen = {
+            frozenset(one.violation.finding.fields.items()): one for one in self.errors.values()
+        }
+        for lost in self.machines.simulation.unhandled.findings():
+            if (error := seen.get(frozenset(lost.fields.items()))) is not None:
+                yield error.violation
+            elif lost.is_assertion or lost.kind == DEADLOCK:
+                member = members[lost.origin.host]
+                yield Survived.of(lost.notice, lost.kind, member, lost.kind).violation
+
+    def check_survived(self) -> None:
+        """Fail for what members have survived; a run ends with this, to show its harm first."""
+        if self.unsupported is not None:  # then the cause may be the simulation
+            return
+        for violation in self.survived():
+            self.observer.broken = violation
+            self.check()
+
     def give_up(self, error: BaseException) -> None:
         """End the run without a verdict, because the fault may be the simulation's."""
         if isinstance(error, BadGlue):
@@ -307,7 +352,8 @@ class HostedWorld(World):
             self.lose_sight_of_logs(
                 "entries were compacted before they were seen, so the rules about logs were not "
                 "checked after that: let the Raft keep its latest committed entries when it "
-                "compacts its log"
+                "compacts its log",
+                case="unseen",
             )
         elif entry is not None and self.sees_logs:
             answers, reads = self.implementation.answers, bool(self.implementation.capabilities)
@@ -317,8 +363,8 @@ class HostedWorld(World):
                 self.clients.acknowledged += reads and not answers and index > self._committed
             self._committed = max(self._committed, index)
 
-    def lose_sight_of_logs(self, why: str) -> None:
+    def lose_sight_of_logs(self, why: str, case: str = "") -> None:
         """Stop checking the rules about logs for the rest of the run."""
         self.sees_logs = False
-        self.warn(Notice("log-compacted", why))
+        self.warn(Notice("log-compacted", why, case=case))
         self.observer.forget_logs()

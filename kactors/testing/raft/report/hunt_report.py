@@ -22,6 +22,7 @@ from kactors.testing.raft.checks.adapter_check import hunt_evidence, untested_si
 from kactors.testing.raft.checks.coverage import possible_states
 from kactors.testing.raft.hosted.implementation import HostedRaft
 from kactors.testing.raft.run import RaftOutcome, run_evidence
+from kactors.testing.raft.schedules.fault_choice import can_affect, untested_named_kinds
 from kactors.testing.raft.schedules.schedule import Kind
 from kactors.testing.raft.source import RaftSource
 
@@ -92,8 +93,9 @@ def conclude(
     body |= states_json(campaign, tested.capabilities, has_meanings=has_meanings)
     unplanned = (kind for kind in scope.faults if not body["faults"][kind.value]["armed"])
     silent = (*map(Kind, body["never_felt"]), *unplanned)
-    labels = [kind.label for kind in silent if source.can_affect(kind)]
-    warnings = untested_faults(campaign, labels)
+    labels = [kind.label for kind in silent if can_affect(kind, tested)]
+    gaps = {gap.id: gap for gap in untested_named_kinds(scope.faults, campaign.faults)}
+    warnings = [gaps.get(drawn.id, drawn) for drawn in untested_faults(campaign, labels)]
     if any(result.seed >= 0 for result in campaign.results):  # and not only a failed first check
         warnings += untested_sizes(tested, scope.members)
     is_short = runner.out_of_time and campaign.runs < _SCHEDULES_MIN

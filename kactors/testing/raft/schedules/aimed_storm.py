@@ -17,7 +17,15 @@ from kactors.testing.raft.adapters.protocol import Capability, Implementation, R
 from kactors.testing.raft.adapters.traits import Trait, traits_of
 from kactors.testing.raft.schedules.knobs import Knobs
 from kactors.testing.raft.schedules.late_answers import with_late_answers
-from kactors.testing.raft.schedules.schedule import Calm, Kind, Moment, RaftFault, Schedule, Target
+from kactors.testing.raft.schedules.schedule import (
+    Calm,
+    Kind,
+    Moment,
+    Origin,
+    RaftFault,
+    Schedule,
+    Target,
+)
 from kactors.testing.raft.schedules.storm import draw_knobs, offered_kinds, random_choice
 from kactors.testing.raft.schedules.successions import with_succession
 
@@ -111,6 +119,7 @@ def aimed_storm(
         warm_up_ms=random_choice(rng, (1, 1, 2, 0)) * timeout_ms,
         wind_down_ms=random_choice(rng, (0, 0, timeout_ms // 10, 2 * timeout_ms)),
         seed=rng.below(1 << 32),
+        origin=Origin.DRAWN,
     )
     if Capability.SNAPSHOTS in capabilities and rng.below(_SNAPSHOT_STORMS) == _SNAPSHOT_STORMS - 1:
         return _around_snapshots(rng, schedule, offered)

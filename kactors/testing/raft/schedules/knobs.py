@@ -15,7 +15,7 @@ def short_repr(value: Any) -> str:
         default = field.default
         if isinstance(default, attrs.Factory):  # type: ignore[arg-type]  # stubs: a function
             default = default.factory()
-        if field_value != default:
+        if field.repr and field_value != default:
             parts.append(f"{field.name}={field_value!r}")
     return f"{type(value).__name__}({', '.join(parts)})"
 

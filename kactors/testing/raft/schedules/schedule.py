@@ -213,6 +213,17 @@ def accepted_ids(ids: Iterable[str]) -> tuple[str, ...]:
     return unique
 
 
+class Origin(Enum):
+    """The source of a schedule's faults, which decides whether an untested one is a gap."""
+
+    #: A test or a file lists them.
+    WRITTEN = "written"
+    #: A search has drawn them from the kinds that the user has named.
+    NAMED = "named"
+    #: A search has drawn them from all kinds.
+    DRAWN = "drawn"
+
+
 @attrs.frozen(repr=False)
 class Schedule:
     """The settings and faults of a run.
@@ -229,6 +240,7 @@ class Schedule:
         timing: for a Raft with its own I/O, the races that the seed explores, as for
             `kactors.actors.World`.
         accepted: the values of ``--accept``; the run goes on after these findings.
+        origin: the source of its faults, on which the run does not depend.
 
     Raises:
         InvalidSchedule: an id in ``accepted`` is empty.
@@ -249,6 +261,7 @@ class Schedule:
     specification: bool = False
     timing: TimingName = "ideal"
     accepted: tuple[str, ...] = attrs.field(default=(), converter=accepted_ids)
+    origin: Origin = attrs.field(default=Origin.WRITTEN, eq=False, repr=False, kw_only=True)
 
     @property
     def chaos_ms(self) -> int:

@@ -23,7 +23,7 @@ from kactors.testing.raft.adapters.protocol import Capability, Rng
 from kactors.testing.raft.adapters.traits import Trait
 from kactors.testing.raft.schedules.fault_scripts import FAULT_SCRIPTS
 from kactors.testing.raft.schedules.knobs import Knobs
-from kactors.testing.raft.schedules.schedule import Calm, Kind, RaftFault, Schedule, Target
+from kactors.testing.raft.schedules.schedule import Calm, Kind, Origin, RaftFault, Schedule, Target
 
 #: Kinds that need a capability or a trait.
 _NEEDS: Final[dict[Kind, Capability | Trait]] = {
@@ -85,6 +85,7 @@ def storm(rng: Rng, capabilities: frozenset[Capability]) -> Schedule:
         warm_up_ms=(3, 1, 6)[rng.below(3)] * timeout_ms,
         wind_down_ms=(1, 0, 3)[rng.below(3)] * timeout_ms,
         seed=rng.below(1 << 32),
+        origin=Origin.DRAWN,
     )
 
 

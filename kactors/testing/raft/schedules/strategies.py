@@ -20,7 +20,7 @@ from kactors.testing.raft.schedules.aimed_storm import aimed_storm_for
 from kactors.testing.raft.schedules.schedule import Schedule
 from kactors.testing.raft.schedules.storm import storm
 from kactors.testing.raft.subject import EVERYTHING, Scope
-from kactors.testing.raft.survive import warn_of
+from kactors.testing.raft.verdict import conclude
 
 #: Hypothesis rejects slow draws, but here a draw is worth seconds of time.
 _PATIENT = [HealthCheck.too_slow, HealthCheck.data_too_large, HealthCheck.large_base_example]
@@ -59,10 +59,13 @@ def raft_schedules(
     Args:
         implementation: an adapter, a plain class, or a module that starts members.
         scope: the restrictions for the schedules, such as the cluster sizes.
+
+    Raises:
+        Inconclusive: the scope has a cluster size in which the implementation does not work.
     """
     tested = implementation_of(implementation)
     # This runs the implementation once, which must not happen while hypothesis draws.
-    warn_of(untested_sizes(tested, scope.members))
+    conclude(untested_sizes(tested, scope.members), accepted=scope.accepted)
 
     @st.composite
     def schedules(draw: st.DrawFn) -> Schedule:

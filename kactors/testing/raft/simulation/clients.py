@@ -199,7 +199,7 @@ class Clients:
         if answer is None:
             text = (
                 f"answers of the type {type(result).__name__} were not understood, so they were "
-                "not checked: answer a committed command with True"
+                "not checked: answer a committed command with True, and any other with None"
             )
             world.warn(Notice("answers-not-checked", text, request="write"))
         if write is None or write.answer is not None or answer in (None, Answer.UNKNOWN):

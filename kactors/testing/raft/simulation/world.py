@@ -86,7 +86,7 @@ class World:
         commands: the data of each entry that a member has applied, by its index.
         resting: the faults have ended, and no further one begins.
         steps: events so far.
-        limits: the warnings about what the run could not check.
+        limits: the gaps and warnings about what the run could not check.
         unfinished: the reason why the run has ended early without a verdict; empty if it has not.
         undecided: the parts of the clients' history that were too hard to check.
         acceptance: the violations after which the run goes on.
@@ -312,6 +312,9 @@ class World:
             except Exception as problem:  # noqa: BLE001 - whatever it raises is a finding
                 self.stopped_by(process.member, problem)
         self.check()
+
+    def check_survived(self) -> None:
+        """Fail for an error that a member has survived; members without I/O survive none."""
 
     def stopped_by(self, member: int, problem: BaseException) -> None:
         """End the run because a member raised an exception; after a known one, restart it.

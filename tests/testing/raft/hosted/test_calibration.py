@@ -175,7 +175,6 @@ def test_a_member_may_run_a_script_with_a_loop(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.reports("nothing-replicated")
 def test_a_raft_that_takes_no_command_is_given_up_soon_and_still_timed(
     tmp_path, monkeypatch, worlds
 ):

@@ -79,7 +79,6 @@ def test_a_mistake_is_found_in_a_style(tmp_path, monkeypatch, style):
 
 
 @pytest.mark.slow
-@pytest.mark.reports("state-not-observed")
 def test_rules_whose_state_is_missing_are_named_and_the_others_still_run(tmp_path, monkeypatch):
     hidden = "STATE = {'log': None, 'role': None}\n"
     raft = load_variant(tmp_path, monkeypatch, glue=hidden)
@@ -96,7 +95,6 @@ def test_rules_whose_state_is_missing_are_named_and_the_others_still_run(tmp_pat
 
 
 @pytest.mark.slow
-@pytest.mark.reports("restarts-not-tested")
 def test_a_raft_that_writes_no_file_is_not_restarted(tmp_path, monkeypatch):
     raft = load_variant(tmp_path, monkeypatch, glue="Node.save = lambda self: None")
 
@@ -107,23 +105,7 @@ def test_a_raft_that_writes_no_file_is_not_restarted(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.reports("member-exception")
-def test_an_exception_that_ends_a_task_is_a_warning(tmp_path, monkeypatch):
-    failing = (
-        "await node.start()",
-        "await node.start()\n    node.kept = asyncio.create_task(fail())",
-    )
-    raft = load_variant(tmp_path, monkeypatch, failing, glue="async def fail():\n    {}[1]")
-
-    outcome = run(Schedule(warm_up_ms=0), raft)
-
-    assert outcome.violation is None
-    assert any("unhandled KeyError in variant_" in text for text in outcome.limits)
-
-
-@pytest.mark.slow
-@pytest.mark.reports("runs-ended-early")
-def test_a_call_that_cannot_be_simulated_ends_a_run_with_a_warning(tmp_path, monkeypatch):
+def test_a_call_that_cannot_be_simulated_ends_a_run_early(tmp_path, monkeypatch):
     late = (
         "    def see(self, term):\n",
         "    def see(self, term):\n        term < 2 or os.fork()\n",
@@ -153,17 +135,9 @@ def test_a_late_import_may_probe_for_a_call(tmp_path, monkeypatch, caught, warni
 @pytest.mark.parametrize(
     ("glue", "warning"),
     [
-        pytest.param(
-            "try: os.fork()\nexcept OSError: pass",
-            "did without a call: a member calls os.fork",
-            marks=pytest.mark.reports("call-refused"),
-        ),
+        ("try: os.fork()\nexcept OSError: pass", "did without a call: a member calls os.fork"),
         ("async def read(node, key): return 'NOT_FOUND'", "results of read() had no value"),
-        pytest.param(
-            "STATE = {'vote': lambda node: 1 // (node.term != 2)}",
-            "state could not be read",
-            marks=pytest.mark.reports("state-unreadable"),
-        ),
+        ("STATE = {'vote': lambda node: 1 // (node.term != 2)}", "state could not be read"),
         (
             "STATE = {'role': lambda node: node.role == 'leader'}",
             "no member was seen as a candidate",
@@ -175,7 +149,7 @@ def test_a_late_import_may_probe_for_a_call(tmp_path, monkeypatch, caught, warni
         ),
     ],
 )
-def test_what_is_not_checked_is_a_warning(tmp_path, monkeypatch, glue, warning):
+def test_what_is_not_checked_is_named(tmp_path, monkeypatch, glue, warning):
     snapshot = ("self.server =", "self.snapshot = self.server =")
     raft = load_variant(tmp_path, monkeypatch, snapshot, glue=f"{glue}\nELECTION_TIMEOUT = 0.5")
 
@@ -186,7 +160,6 @@ def test_what_is_not_checked_is_a_warning(tmp_path, monkeypatch, glue, warning):
 
 
 @pytest.mark.slow
-@pytest.mark.reports("log-compacted")
 def test_a_leader_may_compact_its_log_while_it_has_a_backlog(tmp_path, monkeypatch):
     # What remains is longer than the commit index, and none of it is committed.
     glue = """
@@ -208,7 +181,6 @@ STATE, ELECTION_TIMEOUT = {"log": log}, 0.5
 
 
 @pytest.mark.slow
-@pytest.mark.reports("packages-shared")
 def test_a_package_that_kactors_shares_is_named_if_the_raft_brings_its_own(tmp_path, monkeypatch):
     (tmp_path / "pinned").mkdir()
     (tmp_path / "pinned" / "msgpack.py").touch()
@@ -405,7 +377,6 @@ def test_a_member_may_restart_with_a_placeholder_for_its_snapshot(tmp_path, monk
 
 
 @pytest.mark.slow
-@pytest.mark.reports("leftover-files")
 def test_files_of_an_earlier_run_are_named(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "state.json").write_text("[7, null, []]")

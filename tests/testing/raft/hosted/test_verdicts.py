@@ -46,6 +46,7 @@ def test_idle_polling_does_not_use_up_the_steps(tmp_path, monkeypatch):
     assert "No member is the leader" in outcome.violation.text
 
 
+@pytest.mark.reports("runs-ended-early")
 def test_a_run_that_is_out_of_steps_passes_nowhere(tmp_path, monkeypatch):
     raft = load_variant(tmp_path, monkeypatch)
     monkeypatch.setattr(HostedWorld, "steps_max", 60)
@@ -122,7 +123,6 @@ def test_a_report_names_the_size_if_the_members_cannot_know_it(tmp_path, monkeyp
     assert not load_variant(tmp_path, monkeypatch).fixed_size
 
 
-@pytest.mark.reports("too-few-schedules")
 def test_a_time_limit_that_allows_few_schedules_is_a_warning(tmp_path, monkeypatch):
     source = RaftSource(load_variant(tmp_path, monkeypatch).name)
 
@@ -165,9 +165,7 @@ def test_the_command_prints_a_failure_and_its_cause_before_the_report(tmp_path, 
     assert "advanced its commit index" in result.stdout.splitlines()[0]
 
 
-def test_files_that_sqlite_writes_give_one_warning_without_advice_for_programs(
-    tmp_path, monkeypatch
-):
+def test_files_that_sqlite_writes_give_one_gap_without_advice_for_programs(tmp_path, monkeypatch):
     glue = """
 def count_start(folder):
     import contextlib, sqlite3

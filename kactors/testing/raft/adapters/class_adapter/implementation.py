@@ -36,6 +36,7 @@ from kactors.testing.raft.adapters.class_adapter.disk import ClassStorage, LogRe
 from kactors.testing.raft.adapters.class_adapter.member import ClassMember
 from kactors.testing.raft.adapters.class_adapter.names import UnknownShape, missing_methods
 from kactors.testing.raft.adapters.protocol import Adapter, Capability, Seat
+from kactors.testing.raft.schedules.schedule import Kind
 from kactors.testing.raft.simulation.clocks import EPOCH_NS
 
 #: CPU seconds for measuring a class, which takes a small part of one.
@@ -67,6 +68,9 @@ class ClassRaft(Adapter):
     Raises:
         UnknownShape: the class has no suitable method; the message says which is missing.
     """
+
+    #: The kinds of faults that cannot affect a class, each with the reason.
+    without_effect: Final = {Kind.TORN_WRITE: "it saves its whole state as one record"}
 
     def __init__(
         self, made: Callable[..., Any], *, election_timeout: float | None = None, reads: bool = True
@@ -126,6 +130,7 @@ class ClassRaft(Adapter):
             "time since the last call. "
             "If the guess is wrong, rename the parameter"
         )
+        # If the timers do not fit the guess, that is a gap of its own.
         self.limits.append(Notice("tick-guessed", text))
         return guess
 
@@ -158,7 +163,9 @@ class ClassRaft(Adapter):
         self.summary = f"{self.name}: {source}; election timeout about {wait:.3g}"
         if doubt := _doubt(wait, steady, is_stated=stated is not None):
             text = f"{self.name} {doubt}; {_REMEDY.format(self.name)}"
-            self.limits.append(Notice("election-timeout-uncertain", text))
+            is_refuted = steady is not None and not _fits(wait, steady)
+            case = "" if stated is None or is_refuted else "stated"
+            self.limits.append(Notice("election-timeout-uncertain", text, case=case))
 
     def _detect_reads(self, member: ClassMember) -> None:
         """Offer reads if the class has a method for them whose answers are understood."""
@@ -173,7 +180,8 @@ class ClassRaft(Adapter):
         if not self.has_reads:
             text = (
                 f"the reads of {self.name} were not tested: {problem}. To test them, let the "
-                "leader answer a read with the last index or command that it has applied"
+                "leader answer a read with the last index or command that it has applied; "
+                f"to leave them out, test ClassRaft({self.name}, reads=False)"
             )
             self.limits.append(Notice("answers-not-checked", text, request="read"))
             return
@@ -203,12 +211,17 @@ class ClassRaft(Adapter):
         return super().describe(pickle.loads(message))  # noqa: S301 - pickled by a member
 
 
+def _fits(wait: float, steady: Timers) -> bool:
+    """Return whether an election timeout is about the time for which followers wait."""
+    return 1 / 3 < wait / steady.election < 3
+
+
 def _doubt(wait: float, steady: Timers | None, *, is_stated: bool) -> str:
     """Return why an election timeout may be wrong; empty if it fits what was measured."""
     tested = f"is tested with an election timeout of {wait:.3g}"
     if steady is None:
         return "" if is_stated else f"{tested}, which could not be confirmed under a leader"
-    if not 1 / 3 < wait / steady.election < 3:
+    if not _fits(wait, steady):
         return f"{tested}, but its followers wait for {steady.election:.3g}"
     if 2 * steady.heartbeat > wait:
         return f"{tested}, but sends heartbeats only every {steady.heartbeat:.3g}"
