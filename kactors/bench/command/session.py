@@ -94,7 +94,7 @@ class Session:
         """Print the findings, and why the result is inconclusive if it is; return the verdict."""
         judgement, say = self.judgement, self.options.display.say
         unsaid = tuple(warning for warning in judgement.warnings if warning not in self.warnings)
-        for line in attrs.evolve(judgement, warnings=unsaid).warning_lines():
+        for line in attrs.evolve(judgement, warnings=unsaid, remarked_findings=()).warning_lines():
             say(line.lstrip())
         for finding in self.findings:
             if not self.options.runner.acceptance.accepts(finding):

@@ -139,6 +139,8 @@ class ExternalReplay:
             TemporaryDirectory(prefix="kactors-") as folder,
             bench_world(self._seed, instant=True) as world,
         ):
+            unhandled = world.simulation.unhandled
+            unhandled.silence()  # They go into the benchmark's verdict.
             cluster = BenchCluster(world, 1, self._seed, None, self._minor, fast=True)
             try:
                 world.call(CLIENT, partial(self._main, world, cluster, Path(folder)))
@@ -159,6 +161,7 @@ class ExternalReplay:
                     if self._player.now_ns > _CLOCK_MAX_NS:
                         self.meter.notes.append(_CLOCK_STOPPED)
             self.meter.notes += world.simulation.limits_met
+            self.meter.notes += [error.notice for error in unhandled.so_far()]
 
     def _end_start_up(self) -> None:
         self._start_up_seconds = process_usage.user_seconds(_traced_processes())
