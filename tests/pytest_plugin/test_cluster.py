@@ -231,6 +231,22 @@ def test_an_assertion_counts_that_fails_while_the_last_goals_are_decided(run):
     assert "nobody has handled AssertionError" in run(story)
 
 
+def test_an_error_of_a_task_that_nobody_awaits_fails_the_run(run):
+    async def look_up():
+        raise KeyError("order")
+
+    async def main():
+        task = asyncio.create_task(look_up())
+        await asyncio.wait([task])
+
+    def story(cluster):
+        cluster.run_program(main)
+        cluster.run_for(1)
+        return error_of(AssertionError, cluster.finish)
+
+    assert "nobody has handled KeyError" in run(story)
+
+
 def test_an_annotation_that_quotes_a_spec_is_no_handler_of_kopf(run):
     def story(cluster):
         annotations = {"last-handled": '{"spec": {"retries": 3, "state": "started"}}'}

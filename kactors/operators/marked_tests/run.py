@@ -50,7 +50,7 @@ class Running:
         """Keep the other causes of a failure, which count if its own is accepted."""
         environment = self.environment
         self.further += [violation.finding for violation in environment.violations]
-        self.further += [one.notice for one in environment.world.simulation.unhandled.assertions()]
+        self.further += [one.notice for one in environment.world.simulation.unhandled.findings()]
         if isinstance(error, BaseExceptionGroup):
             self.further += map(finding_of, parts_of(error))
 

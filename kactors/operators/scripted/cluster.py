@@ -361,13 +361,13 @@ class Cluster(StoredObjects):
         """Make the checks that are left when the test has returned.
 
         Raises:
-            AssertionError: an assertion in a program has failed, and was not caught.
+            AssertionError: a program has left an error unhandled, or is in a deadlock.
             ProgramFails, FaultWithoutEffect: the test proves nothing.
             Violated: a goal was missed, or an oracle has found a violation.
         """
         __tracebackhide__ = True
         environment, oracles = self._environment, self._environment.oracles
-        self._raise_assertions()
+        self._raise_lost_errors()
         self.check_programs()
         self.faults.check()
         if self._has_raised_violation:  # the test has caught it, so it was expected
@@ -383,7 +383,7 @@ class Cluster(StoredObjects):
                 break
             self.faults.heal_drawn()
             self._advance(1.0)
-        self._raise_assertions()
+        self._raise_lost_errors()
         for checker in self._goals:
             checker.finish(environment.clock.now_s)
         for oracle in oracles:
@@ -453,10 +453,10 @@ class Cluster(StoredObjects):
         self._programs.append(started)
         return started
 
-    def _raise_assertions(self) -> None:
-        """Raise the failed assertions of programs as a failure of the test."""
+    def _raise_lost_errors(self) -> None:
+        """Raise the unhandled errors and the deadlocks of programs as a failure of the test."""
         __tracebackhide__ = True
-        if failed := self._environment.world.simulation.unhandled.assertions():
+        if failed := self._environment.world.simulation.unhandled.findings():
             raise AssertionError(failed[0].notice.reworded("\n".join(map(str, failed))))
 
     def _raise_violation(self) -> None:

@@ -216,10 +216,6 @@ class UnhandledErrors:
         """Return those of them that fail a run."""
         return [error for error in self.so_far() if not error.case]
 
-    def assertions(self) -> list[Unhandled]:
-        """Return the failed assertions among them."""
-        return [error for error in self.so_far() if error.is_assertion]
-
     def silence(self) -> None:
         """Let `report` do nothing; for a harness, which puts the errors into its own verdict."""
         self.is_silent = True
