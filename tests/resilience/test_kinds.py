@@ -3,6 +3,7 @@
 import json
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import patch
 from xml.etree import ElementTree as ET
 
 import pytest
@@ -335,6 +336,12 @@ def test_a_notice_about_the_input_decides_the_status_until_it_is_accepted(
         if status:
             ids = [one["id"] for one in result["notices"] if one["code"] == code]
             assert run(*arguments, *QUICK, *(f"--accept={one}" for one in ids))[0] == 0
+
+
+@pytest.mark.reports("cut-off")
+def test_a_check_that_is_cut_off_without_a_finding_is_inconclusive():
+    with patch("kactors.resilience.check.FixSearch.search", side_effect=KeyboardInterrupt):
+        assert check(fixes=True).judgement.exit_status == 3
 
 
 @pytest.mark.reports("single-zone")
