@@ -77,7 +77,6 @@ class LoadedScenario:
         reference: whether runs are compared with those without faults, as the failure in a replay
             file was.
         description: the description in a YAML file; None for a Python file.
-        warnings: the notices of its loading, such as about files and fields that were ignored.
     """
 
     path: Path
@@ -88,7 +87,6 @@ class LoadedScenario:
     images_digest: str = ""
     reference: bool = False
     description: str | None = None
-    warnings: tuple[Notice, ...] = ()
 
     @property
     def about(self) -> str:
@@ -195,11 +193,16 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
         faults = scenario.faults if isinstance(scenario.faults, FaultPlan) else ()
         definitions += (Definition(part, python[0], None) for part in (*faults, *scenario.script))
     places = Places(_with_forms(definitions, loaded.scenario), python)
-    with_origin = attrs.evolve(loaded.scenario, places=places, is_saved=bool(loaded.build))
+    with_origin = attrs.evolve(
+        loaded.scenario,
+        places=places,
+        is_saved=bool(loaded.build),
+        notices=tuple(dict.fromkeys((*loaded.scenario.notices, *notices))),
+    )
     loaded = attrs.evolve(loaded, scenario=with_origin)
     if loaded.seed is not None:
         loaded = attrs.evolve(loaded, scenario=loaded.scenario.as_saved(loaded.seed))
-    return attrs.evolve(loaded, warnings=tuple(dict.fromkeys(notices)))
+    return loaded
 
 
 @contextmanager

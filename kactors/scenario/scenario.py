@@ -41,6 +41,7 @@ from kactors.cluster.custom_controllers import (
     custom_controllers,
 )
 from kactors.cluster.topology import Topology
+from kactors.evidence.notice import Notice
 from kactors.faults.checks import as_call
 from kactors.faults.errors import InvalidFaultError, UnknownHostError
 from kactors.faults.fault import Fault
@@ -211,6 +212,7 @@ class Scenario:
             autoscaler; `drawn` sets it when it replaces them by their initial nodes.
         fault_groups: the faults that stand for one that the user has written, such as those of the
             hosts of a zone. A group is tested if one of its faults has an effect.
+        notices: those about its input, such as ignored files and fields; loading a file sets them.
         places: the files and lines that define its parts, for reports; loading a file sets it.
 
     Raises:
@@ -268,6 +270,7 @@ class Scenario:
     exact_because: str = attrs.field(default="", repr=False, eq=False)
     replaced_zones: tuple[str, ...] = attrs.field(default=(), repr=False, eq=False)
     fault_groups: tuple[tuple[Fault, ...], ...] = attrs.field(default=(), repr=False, eq=False)
+    notices: tuple[Notice, ...] = attrs.field(default=(), repr=False, eq=False)
     places: Places = attrs.field(factory=Places, repr=False, eq=False)
 
     def __attrs_post_init__(self) -> None:

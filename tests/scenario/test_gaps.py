@@ -1,4 +1,4 @@
-"""What a user wrote and a run has not tested gives the exit status 3, and its correct twin 0."""
+"""Gaps of scenarios: an untested part gives the exit status 3, and its correct twin 0."""
 
 import json
 from pathlib import Path

@@ -141,7 +141,7 @@ script:
     loaded = load(write(tmp_path, {"shop.yaml": text}) / "shop.yaml")
     (step,) = loaded.scenario.script
     assert [obj["metadata"]["name"] for obj in (*step.previous, *step.manifests)] == ["old", "new"]
-    assert "renders differently each time" in loaded.warnings[0]
+    assert "renders differently each time" in loaded.scenario.notices[0]
 
 
 @pytest.mark.slow

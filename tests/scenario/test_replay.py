@@ -318,13 +318,14 @@ def test_a_run_of_a_campaign_has_the_warnings_of_its_file(
     stormy: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     warning = Notice("unrepeatable-chart", "the chart renders differently each time")
-    loaded = attrs.evolve(load(stormy), warnings=(warning,))
+    loaded = load(stormy)
+    loaded = attrs.evolve(loaded, scenario=attrs.evolve(loaded.scenario, notices=(warning,)))
     monkeypatch.setattr(seed_runs, "load", lambda *_: loaded)
 
     (held,) = run_file(str(stormy), (0,))
 
     assert isinstance(held, Run)
-    assert loaded.warnings[0] in held.coverage.warnings
+    assert warning in held.coverage.warnings
 
 
 def test_a_replay_file_finds_the_files_beside_its_scenario(tmp_path: Path) -> None:

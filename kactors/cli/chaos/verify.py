@@ -11,7 +11,7 @@ import click
 from kactors.cli.common.detail import at_detail, detail_options
 from kactors.cli.common.frame import with_verdict
 from kactors.cli.common.options import json_option, replay_seed_option
-from kactors.cli.common.output import echo, echo_notices
+from kactors.cli.common.output import echo, echo_notices, warn
 from kactors.cli.common.scenarios import ScenarioFile, broken_files_end, images_option
 from kactors.cli.common.shared_options import max_time_option, replays_option
 from kactors.console.safe_output import is_stdout, write_json
@@ -81,6 +81,7 @@ def verify(
     try:
         with killed_if_stuck(limits), broken_files_end(context), limits.enforced():
             loaded = at_detail(load(scenario, images), detail, lean)
+            warn(loaded.scenario.notices)
             chosen = seed if seed is not None else loaded.seed or 0
             echo(f"comparing runs of {loaded.scenario.name}, seed {chosen}", err=True)
 

@@ -167,9 +167,7 @@ def of_file(outcome: Outcome, loaded: LoadedScenario) -> Outcome:
         outcome = outcome.with_warnings(
             [Notice("scenario-empty", text, scenario=loaded.scenario.name)]
         )
-    return attrs.evolve(outcome, file=loaded.path, about=loaded.about).with_warnings(
-        loaded.warnings
-    )
+    return attrs.evolve(outcome, file=loaded.path, about=loaded.about)
 
 
 def _only_starts(scenario: Scenario, outcome: Outcome) -> bool:

@@ -93,7 +93,12 @@ def coverage_of(
         goals_listed=len(outcomes),
         goals_judged=sum(goal.judged for goal in outcomes),
         untested=untested,
-        limits=(*environment.limits_met, *_limits_of_objects(environment), *of_faults),
+        limits=(
+            *environment.scenario.notices,
+            *environment.limits_met,
+            *_limits_of_objects(environment),
+            *of_faults,
+        ),
         ended_early=early,
     ).requiring(*_evidence(environment, hosts, silent))
 

@@ -571,8 +571,8 @@ class Course:
         }
         # As limits, these count in a hunt even if other seeds have met the goal.
         excused = (gap.within(scenario=scenario.name) for gap in self.goal_checker.excused())
-        # Findings are among the violations.
-        limits = (*excused, *(limit for limit in coverage.limits if limit.kind != "finding"))
+        violated = {one.id for one in self.environment.limits_met if one.kind == "finding"}
+        limits = (*excused, *(limit for limit in coverage.limits if limit.id not in violated))
         # After a crash of the cluster, a run cannot go on even if that is accepted.
         finished = Evidence(
             "end-reached",

@@ -311,7 +311,13 @@ def document_text(document: ScenarioDocument, references: Sequence[ManifestRefer
 @cache
 def _scenario_form() -> Record:
     return record_of(
-        Scenario, is_drawn=None, is_saved=None, replaced_zones=None, fault_groups=None, places=None
+        Scenario,
+        is_drawn=None,
+        is_saved=None,
+        replaced_zones=None,
+        fault_groups=None,
+        notices=None,
+        places=None,
     )
 
 

@@ -32,7 +32,7 @@ GUIDES = ROOT / "docs" / "guides"
 #: A leader that rarely renews its Lease halves the cost of a run.
 _STEADY = '{"client.ping": 600, "election.lease_duration": 600, "election.renew_deadline": 300, '
 _STEADY += '"election.retry_period": 60}'
-#: Its second fault matches no pod, which gives ``--strict`` a warning.
+#: Its second fault matches no pod, which is a gap.
 TINY = QUICK_LINES.replace(
     "end=For(3)),", 'end=For(3)), DeletePods("default/app=none", start=At(1)),'
 ).replace("import At,", "import At, DeletePods,")

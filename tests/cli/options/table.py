@@ -34,6 +34,8 @@ PRODUCTS = {
 _ENGINE = "--engine=dask://workers.invalid:1"
 _JOBS = {"--jobs=997": "workers: 997"}
 _STRICT = {"--strict": "strict mode"}
+#: Accepts the gap of tiny.py, and an id that matches nothing.
+_ONLY_A_WARNING = "--accept=fault-never-started --accept=gone"
 _ACCEPT = {"--accept=gone": "gone matches no", "--accept-file=known.txt": "known.txt:1"}
 _DETAIL = {"--detail=exact": "exact", "--lean": "lean"}
 _ON_DASK = shows({_ENGINE: "workers.invalid"})
@@ -59,7 +61,8 @@ RUN = (
     Mode("run", "a scenario", "tiny.py", [
         shows({"--max-time=0": "time limit"}),
         shows(_ACCEPT),
-        shows({"--seed=3": "seed 3", **_DETAIL, **_STRICT, "--why=web": "was restarted"}),
+        shows({"--seed=3": "seed 3", **_DETAIL, "--why=web": "was restarted"}),
+        shows(_STRICT, beside=_ONLY_A_WARNING),
         Changes("--fault-plan=pause.yaml --live"),
         Changes("--images=stubs.py", on="probed.py"),
         Changes("--paranoid", on="picky.py"),
@@ -139,7 +142,8 @@ RUN = (
 SCENARIOS = (
     Mode("hunt", "scenarios", "tiny.py --runs=1", [
         shows(_ACCEPT),
-        shows({**_JOBS, **_STRICT, "--detail=exact": "1 exact", "--lean": "lean"}),
+        shows({**_JOBS, "--detail=exact": "1 exact", "--lean": "lean"}),
+        shows(_STRICT, beside=_ONLY_A_WARNING),
         shows({_ENGINE: "workers.invalid", "--runs=2": "2 runs", "--fault=pause": "Pause"}),
         Changes("--futures=1"),
         shows({"--max-time=0": "time limit", "--runs=9": "of 9"}),
@@ -165,7 +169,8 @@ SCENARIOS = (
     Mode("replay", "a token", "$TOKEN --scenarios=probed.py", [
         shows(_ACCEPT, on="tiny.py"),
         Changes("--images=stubs.py --keep-going"),
-        shows({"--scenarios=mine": "DeletePods", "--why=web": "was restarted", **_STRICT}),
+        shows({"--scenarios=mine": "DeletePods", "--why=web": "was restarted"}),
+        shows(_STRICT, on="tiny.py", beside=_ONLY_A_WARNING),
         Writes("--json --report --logs", on="talking.py"),
         Refused("--subject=option_toy.py"),
     ]),
