@@ -225,7 +225,8 @@ def _wait(
             if goal is not Goal.CONVERGES and has_leader and world.last_refusal:
                 text += f". The last exception of {world.last_refusal}"
             if world.errors:
-                text += f". The members did not handle {'; '.join(list(world.errors.values())[:3])}"
+                summaries = [error.summary for error in world.errors.values()]
+                text += f". The members did not handle {'; '.join(summaries[:3])}"
             if world.evidence is not None:
                 world.evidence.standstill = standstill(world, earlier, earlier_ns)
             if world.evidence is not None and len(world.running) < len(world.processes):

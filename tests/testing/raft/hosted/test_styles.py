@@ -204,8 +204,7 @@ def test_an_exception_crosses_rpc_although_another_module_reduces_it(tmp_path, m
 
     outcome = run(Schedule(warm_up_ms=2000), raft)
 
-    assert outcome.violation is None
-    assert ["unhandled KeyError" in text for text in outcome.limits] == [True]
+    assert outcome.violation.finding.id.startswith("member-exception:KeyError:")
 
 
 @pytest.mark.slow
