@@ -23,6 +23,7 @@ ROWS = {
     "log-compacted/unseen": "warning",
     "lost-write": "finding",
     "member-exception": "finding",
+    "member-exception/answered": "warning",
     "member-exited": "finding",
     "member-restarted": "finding",
     "member-restarted/excused": "warning",

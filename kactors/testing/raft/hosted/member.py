@@ -20,10 +20,11 @@ from kactors.programs.factory import make_program
 from kactors.programs.processes.harmless_errors import is_of_network
 from kactors.runtime.frames import calling
 from kactors.runtime.statements import exception_fields
-from kactors.search.error_locations import located
+from kactors.search.error_locations import located, location_of
 from kactors.search.signatures import place_of
 from kactors.storage.disk_faults import Chance, DiskOperation
 from kactors.storage.sim_disk import SimDisk
+from kactors.testing.raft.adapters.pending import NO_ANSWERS
 from kactors.testing.raft.hosted.glue import (
     FOLDER,
     Address,
@@ -337,18 +338,34 @@ class Life:
             text = f"{type(error).__name__}: {located(error)}"
             world.note(self._member.member, "answer", f"does not handle {text}")
             if self._member.core is self:  # and not while its crash unwinds it
-                self._note_survived(error, text)
+                survived = self._survived(error)
+                world.errors.setdefault(survived.violation.finding.id, survived)
 
-    def _note_survived(self, error: BaseException, summary: str) -> None:
+    def answered_with(self, error: Exception) -> None:
+        """Record an exception of a method that a peer has called by ``rpc``, and now gets."""
+        self.failed(error)
+        if isinstance(error, NotSimulated | BadGlue) or is_of_network(error):
+            return
+        violation = self._survived(error).violation
+        if isinstance(error, NO_ANSWERS):
+            self._world.crashed_handlers.setdefault(violation.finding.id, violation)
+        else:
+            text = (
+                f"a member answered rpc() with {type(error).__name__} in {location_of(error)}: "
+                "if that is no answer that its caller expects, fix it"
+            )
+            self._world.warn(violation.finding.reworded(text).in_case("answered"))
+
+    def _survived(self, error: BaseException) -> "Survived":
         world, member = self._world, self._member.member
+        summary = f"{type(error).__name__}: {located(error)}"
         text = (
             f"At {world.now_ns / 1e9:.3f} s, member {member} went on after an unhandled "
             f"{' '.join(summary.split())}. Fix it, or catch it if it is expected."
         )
         finding = Notice("member-exception", text, **exception_fields(error))
         place = place_of(error, lambda file: not is_standard(file))
-        survived = Survived.of(finding, summary, member, f"{type(error).__name__} in {place}")
-        world.errors.setdefault(finding.id, survived)
+        return Survived.of(finding, summary, member, f"{type(error).__name__} in {place}")
 
     def _keep_traceback(self, error: BaseException) -> None:
         if (evidence := self._world.evidence) is not None:

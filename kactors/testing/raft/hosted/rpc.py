@@ -86,7 +86,7 @@ def rpc(caller: "HostedProcess", peer: Any, method: str, /, *arguments: Any, **n
 
     def answer(server: "Life", result: Any) -> None:
         if isinstance(result, Exception):
-            server.failed(result)
+            server.answered_with(result)
         try:
             copy = _Copy(result)
         except BadGlue as error:

@@ -127,6 +127,7 @@ class HostedWorld(World):
         candidates: the member that each value of a vote stands for.
         sees_logs: whether the members' logs are observed.
         errors: exceptions that members have survived, by the id of their finding.
+        crashed_handlers: likewise, the mistakes of methods that peers have called by ``rpc``.
         unsupported: the first thing that a member has tried and that cannot be simulated.
         last_refusal: the latest exception of ``submit`` or ``read``, after that function's name.
         busy_steps: the steps in which a member has done more than to poll.
@@ -166,6 +167,7 @@ class HostedWorld(World):
         self.candidates: dict[str, int] = {}
         self.sees_logs = "log" in implementation.layout.paths
         self.errors: dict[str, Survived] = {}
+        self.crashed_handlers: dict[str, Violation] = {}
         self.unsupported: BaseException | None = None
         self.last_refusal = ""
         self.busy_steps = self._committed = 0
@@ -278,6 +280,7 @@ class HostedWorld(World):
 
     def survived(self) -> Iterator[Violation]:
         """Yield the exceptions that members have survived and never read, and their deadlocks."""
+        yield from self.crashed_handlers.values()
         members = {Address.of(member).name: member for member in self.processes}
         # `errors` lacks those of the network, but has those that a member has read later.
         seen = {

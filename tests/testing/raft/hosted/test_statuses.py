@@ -13,7 +13,7 @@ from kactors.testing.raft.report.hunt_report import conclude
 from kactors.testing.raft.source import RaftSource
 from kactors.testing.raft.subject import RaftSubject
 from tests.testing.raft.hosted.test_verdicts import hunt_by_command
-from tests.testing.raft.hosted.variants import load_variant
+from tests.testing.raft.hosted.variants import STYLES, load_variant
 from tests.testing.raft.test_explanations import kactors
 from tests.testing.raft.test_statuses import verdict_of
 
@@ -211,6 +211,17 @@ def test_a_task_may_end_with_an_error_of_the_network_or_one_that_is_handled(
     glue = f"async def fail():\n    raise KeyError\nasync def beside(node):\n    {body}"
 
     assert verdict_of(FAILOVER, load_variant(tmp_path, monkeypatch, BESIDE, glue=glue)) == (0, [])
+
+
+@pytest.mark.reports("member-exception/answered")
+def test_a_method_may_answer_rpc_with_an_exception_that_is_no_mistake(tmp_path, monkeypatch):
+    refuses = "if method == 'vote' and term == 1: raise RuntimeError\n        node.see(term)"
+    glue = STYLES["rpc"][0].replace("node.see(term)", refuses)
+    glue = glue.replace("except TimeoutError", "except (TimeoutError, RuntimeError)")
+
+    status, (warning,) = verdict_of(FAILOVER, load_variant(tmp_path, monkeypatch, glue=glue))
+
+    assert (status, warning.startswith("member-exception:RuntimeError:")) == (0, True)
 
 
 def test_threads_that_wait_for_each_other_fail_their_run(tmp_path, monkeypatch):
