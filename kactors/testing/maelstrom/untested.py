@@ -21,19 +21,21 @@ _SIMULATED: Final = (Bounce, Crash, DiskFault, LoseDisk, ClockJump, ClockDrift)
 
 
 def untested_faults(cluster: Cluster, settings: Settings) -> dict[str, Notice]:
-    """Return a gap for each fault without an effect, by a key that is the same for all seeds."""
+    """Return a notice for each fault without an effect, by a key that is the same for all seeds."""
     if cluster.injector is None or cluster.ended_early:
         return {}
     entries = worth_a_warning(cluster.injector.without_effect(), cluster.injector.plan.faults)
     reasons = {entry.fault: why_missed(entry, cluster.world.hosts) for entry in entries}
     if settings.plan is None:
         return _of_names(settings, reasons)
-    return _of_plan(settings.plan, reasons)
+    case = "drawn" if settings.nemesis else ""  # the replay of random faults has them as its plan
+    return {key: gap.in_case(case) for key, gap in _of_plan(settings.plan, reasons).items()}
 
 
 def _of_names(settings: Settings, missed: dict[Fault, str]) -> dict[str, Notice]:
     """Return the gaps of ``--fault``; a name is tested if one of its random faults is."""
-    gaps, tested = {}, set()
+    gaps: dict[str, Notice] = {}
+    tested: set[str] = set()
     times = (settings.time_limit, settings.nemesis_interval)
     for name, faults in draw_strikes(settings.nemesis, settings.nodes, settings.seed, *times):
         # Any faults of other classes only go with the first, as a restart does with bit rot.

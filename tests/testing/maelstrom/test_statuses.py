@@ -101,6 +101,16 @@ def test_each_fault_of_a_plan_needs_an_effect_on_one_of_its_links(faults, verdic
     assert verdict_of("-w echo --node-count 3 --fault-plan plan.yaml", GOSSIPS) == verdict
 
 
+def test_the_replay_of_a_fixed_failure_passes_although_a_drawn_fault_has_no_effect():
+    wrong = "import os\nif kind == 'echo' and 'FIXED' not in os.environ: answer['echo'] = 'x'"
+    file = json.loads(invoke("-w echo --node-count 2 --fault partition,pause", wrong).stdout)[
+        "file"
+    ]
+
+    assert CliRunner().invoke(main, ["replay", file]).exit_code == 1
+    assert CliRunner().invoke(main, ["replay", file], env={"FIXED": "1"}).exit_code == 0
+
+
 @pytest.mark.parametrize(
     ("options", "problem"),
     [
