@@ -257,7 +257,7 @@ def test_an_unused_id_is_shown_at_the_end_and_fails_a_strict_session(
     )
     session = SimpleNamespace(config=None, exitstatus=0, testsfailed=0)
 
-    verdicts.pytest_runtest_logreport(report_of(known()))
+    verdicts.pytest_runtest_logreport(report_of(known("test-failed")))
     verdicts.pytest_sessionfinish(session)
     verdicts.pytest_terminal_summary(terminal := Mock())
 
