@@ -20,9 +20,9 @@ from kactors.errors import UntestedWarning
 from kactors.evidence.digest import Digest
 from kactors.evidence.notice import Notice
 from kactors.evidence.trace import Level, Recorder
-from kactors.evidence.world_findings import BackgroundError
 from kactors.runtime.probes import Probes, probing
 from kactors.runtime.sim import Simulation
+from kactors.runtime.sim.findings import BackgroundError
 from kactors.runtime.sim.hardware import SimHardware
 from kactors.runtime.sim.timing import TimingName
 from kactors.storage.disk_faults import DiskLatency, SsdLatency

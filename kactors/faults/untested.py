@@ -40,6 +40,7 @@ lazy from kactors.faults.worlds import WorldTarget
 
 #: The modules that pass a user's call on to an injector.
 _BETWEEN: Final = ("kactors.faults.", "kactors.actors.world", "kactors.actors.live_world")
+_MACHINE: Final = "kactors.testing.actors."
 #: Fewer different faults of one kind, or at one target, may all miss by chance.
 _MISSES_MIN: Final = 3
 
@@ -71,7 +72,7 @@ def users_place() -> Place | None:
         if module.startswith("kactors.search."):
             return place and place._replace(in_search=True)
         if place is None and not module.startswith(_BETWEEN):
-            if module.startswith("kactors.") and not module.startswith("kactors.testing.actors."):
+            if module.startswith("kactors.") and not module.startswith(_MACHINE):
                 return None
             place = Place(frame.f_code.co_filename, frame.f_lineno, module)
         frame = frame.f_back
@@ -247,4 +248,8 @@ def report_random_faults() -> None:
     _tallies.clear()
     _draws.clear()
     for place, tally in tallies.items():
-        place.warn(list(tally.warnings(drawn)))
+        notices = list(tally.warnings(drawn))
+        # The partitions of a `WorldMachine` are its own choice, even if its hosts never talk.
+        if place.module.startswith(_MACHINE):
+            notices = [notice.in_case("drawn") for notice in notices]
+        place.warn(notices)

@@ -14,9 +14,9 @@ from textwrap import indent
 from typing import Final
 
 from kactors.evidence.notice import Notice, joint_fields
-from kactors.evidence.world_findings import BackgroundError, raise_findings
 from kactors.programs.errors import ProgramError
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.sim.findings import BackgroundError, raise_findings
 from kactors.runtime.statements import exception_fields
 lazy from kactors.programs.lives import Lives
 lazy from kactors.runtime.sim.kernel import Kernel
@@ -28,7 +28,7 @@ _STOPPED: Final = (128 + signal.SIGINT, 128 + signal.SIGKILL, 128 + signal.SIGTE
 """The statuses of programs that somebody has stopped."""
 
 
-class _ExitAfterFault(ProgramError, BackgroundError):
+class ExitAfterFault(ProgramError, BackgroundError):
     """A program has died for good in a world with faults."""
 
 
@@ -88,7 +88,7 @@ class ProgramWatch:
                     error.add_note(_describe(program))
                 for hint in program.hints():
                     error.add_note(hint)
-        return list(map(_ExitAfterFault, exits))
+        return list(map(ExitAfterFault, exits))
 
     def _limit_waits(self, program: Lives) -> None:
         if _cannot_start(program):

@@ -33,8 +33,8 @@ from typing import Any, Final
 import pytest
 lazy import attrs
 
+from kactors.console.screens import screening
 from kactors.errors import UntestedWarning
-from kactors.evidence.world_findings import screening
 from kactors.pytest_plugin.search_settings import read_acceptance
 lazy from kactors.evidence.acceptance import Acceptance
 lazy from kactors.evidence.notice import Notice, as_warning

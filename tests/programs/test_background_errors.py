@@ -17,9 +17,9 @@ import pytest
 
 from kactors.actors import World
 from kactors.errors import UntestedWarning
-from kactors.evidence.world_findings import BackgroundError
 from kactors.faults import At, For, Reboot
 from kactors.programs import ProgramError
+from kactors.runtime.sim.findings import BackgroundError
 
 # pytest itself warns of the errors of threads and of `__del__`.
 pytestmark = pytest.mark.filterwarnings(

@@ -14,7 +14,8 @@ import attrs
 import pytest
 
 from kactors.actors import World
-from kactors.evidence.world_findings import BackgroundError, screening
+from kactors.console.screens import screening
+from kactors.runtime.sim.findings import BackgroundError
 
 pytestmark = pytest.mark.slow
 

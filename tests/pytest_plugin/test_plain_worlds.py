@@ -96,7 +96,7 @@ def test_unhandled_errors_fail_a_test_whose_world_is_never_closed(pytester):
 
     result.assert_outcomes(passed=1, failed=2)
     result.stdout.fnmatch_lines(
-        ["E * nobody has handled LookupError at *", "E * at 0.* s with seed 0:"], consecutive=True
+        ["E * nobody has handled LookupError at *", " * at 0.* s with seed 0:"], consecutive=True
     )
 
 

@@ -396,7 +396,7 @@ def test_threads_in_an_installed_package_that_seems_to_be_under_test_are_a_limit
             fill_twice(types.SimpleNamespace(fill=lambda cache: cache.__setitem__(slice(1), [1])))
             other.fill([])
     """
-    result = run(source, "--kactors-simulate")
+    result = run(source, "--kactors-simulate", "--kactors-strict")
 
     assert are_as_named(result.outcomes)
     assert result.ret == 3

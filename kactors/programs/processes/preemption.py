@@ -218,7 +218,8 @@ class Preemption:
             self._first_callers.setdefault(package, thread.number) != thread.number
         ):
             text = _INSTALLED.format(package=package)
-            limit = Notice("not-simulated", text, feature="preemption", of=package)
+            # No gap, because the package may just as well be a mere tool of the test.
+            limit = Notice("not-simulated", text, case="assumed", feature="preemption", of=package)
             self._process.host.report_limit(limit)
 
     def _park(self, thread: ProgramThread, line: list[ProgramThread]) -> None:

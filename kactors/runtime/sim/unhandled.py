@@ -17,9 +17,9 @@ from weakref import WeakKeyDictionary, WeakValueDictionary
 from kactors.console.plain_text import file_and_line
 from kactors.errors import UntestedWarning
 from kactors.evidence.notice import Notice, joint_fields
-from kactors.evidence.world_findings import BackgroundError, raise_findings
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import is_users, maker_of
+from kactors.runtime.sim.findings import BackgroundError, raise_findings
 from kactors.runtime.statements import exception_fields
 
 _OURS: Final = (str(Path(__file__).parents[2] / "programs"), "<frozen runpy>")

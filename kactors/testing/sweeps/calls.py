@@ -18,12 +18,13 @@ from pathlib import Path
 from typing import Any, Final, Self, cast
 from unittest import SkipTest
 
+from kactors.console.screens import screening
 from kactors.errors import KactorsError, UntestedWarning
 from kactors.evidence.notice import Notice, as_warning
-from kactors.evidence.world_findings import BackgroundError, screening
 from kactors.programs.current import current
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, is_users
+from kactors.runtime.sim.findings import BackgroundError
 from kactors.runtime.sim.unhandled import Unhandled, assertion_in, is_outcome_of
 from kactors.search.error_locations import users_line
 from kactors.testing.sweeps.causes import finding_of, parts_of

@@ -35,13 +35,13 @@ import attrs
 
 from kactors.actors import World
 from kactors.evidence.notice import Notice
-from kactors.evidence.world_findings import BackgroundError
 from kactors.faults import FaultPlan
 from kactors.faults.points import Operation, Points
 from kactors.programs.endings import last_lines
 from kactors.programs.errors import ProgramError
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import derive_seed
+from kactors.runtime.sim.findings import BackgroundError
 from kactors.runtime.sim.unhandled import assertion_in
 from kactors.runtime.statements import exception_fields
 from kactors.storage.sim_disk import SimDisk
@@ -74,7 +74,8 @@ _FAILED_STARTS_MAX: Final = 10
 _CRASH_LOOP_S: Final = 10.0
 _IDLE: Final = (
     "the workload has not tried to reach any service, so the faults struck only what the hosts do "
-    "by themselves: check its addresses, and the errors that it catches"
+    "by themselves: check its addresses and the errors that it catches, or give it the parameter "
+    "`world` if the hosts need no client"
 )
 
 

@@ -17,9 +17,9 @@ from kactors.console.search_options import SETTINGS
 from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Coverage
-from kactors.evidence.world_findings import BackgroundError
 from kactors.faults.checks import is_number
 from kactors.programs.processes.garbage import series_of_worlds
+from kactors.runtime.sim.findings import BackgroundError
 from kactors.runtime.sim.timing import TOGETHER_NS, Purpose, TimingName, timing_named
 from kactors.search import Subject, items_of
 from kactors.search.overruns import in_time

@@ -67,9 +67,9 @@ def test_a_variable_sets_the_share_of_the_machine(monkeypatch):
 def test_a_leak_ends_at_the_same_time_in_each_run(run, c_program, share):
     share(memory=24 * MIB)
 
-    first, second = (run(f"{c_program('greedy')} leak 400").exits[0] for _ in range(2))
+    first, second = (run(f"{c_program('greedy')} leak 400") for _ in range(2))
 
-    assert first == second
+    assert (first.exits, limits_of(first)) == (second.exits, limits_of(second))
 
 
 @pytest.mark.slow

@@ -58,6 +58,10 @@ def sweep_ledger(bug="", workload=ledger.workload, check=ledger.check, **options
     return sweep(partial(ledger.setup, bug), workload, check, **options)
 
 
+def without_client(world):
+    """Do nothing, as the workload of hosts that work by themselves."""
+
+
 def failure_of(bug, **options):
     with pytest.raises(AssertionError) as raised:
         sweep_ledger(bug, **options)
@@ -294,7 +298,7 @@ def test_the_time_before_the_check_may_be_longer_than_the_timeout():
     def check(world):
         assert world.time > 30
 
-    sweep(lambda _: None, lambda: None, check, settle=30, timeout=10, replay="0:")
+    sweep(lambda _: None, without_client, check, settle=30, timeout=10, replay="0:")
 
 
 @slow
@@ -334,7 +338,7 @@ def test_a_sweep_warns_that_no_kill_comes_between_writes_through_mmap():
             memory[:] = b"1"
 
     with pytest.warns(UntestedWarning, match="between the writes of a to map") as caught:
-        sweep(lambda world: world.add_host("a").run_program(main), lambda: None, kinds=[Kill])
+        sweep(lambda world: world.add_host("a").run_program(main), without_client, kinds=[Kill])
     assert status_of(caught) == 3
 
 
@@ -375,7 +379,7 @@ def test_a_kill_strikes_between_the_commits_of_sqlite(is_atomic):
 
     failing = pytest.raises(AssertionError, match=r"^a was killed after it wrote /var/lib/db")
     with contextlib.nullcontext() if is_atomic else failing:
-        sweep(lambda world: world.add_host("a").run_program(main), lambda: None, kinds=[Kill])
+        sweep(lambda world: world.add_host("a").run_program(main), without_client, kinds=[Kill])
 
 
 @slow
@@ -455,7 +459,7 @@ def test_a_service_may_fail_at_its_start_until_another_has_recovered():
         world.add_host("ledger").run_program(database)
         world.add_host("application").run_program(application, restart_after=0.1)
 
-    assert sweep(setup, lambda: None, kinds=[Reset], second_faults=False).faults_tried
+    assert sweep(setup, without_client, kinds=[Reset], second_faults=False).faults_tried
 
 
 @slow
@@ -470,7 +474,7 @@ def test_the_check_waits_after_a_reset_at_the_end_of_the_calm():
 
     check = partial(ledger.check, ["1"])
 
-    assert sweep(setup, lambda: None, check, kinds=[Reset], second_faults=False).faults_tried == 2
+    assert sweep(setup, without_client, check, kinds=[Reset], second_faults=False).faults_tried == 2
 
 
 @slow
@@ -831,7 +835,7 @@ def test_an_error_after_a_fault_names_its_package_and_the_seed_of_the_sweep():
         ledger.setup("", world)
         world.hosts["ledger"].run_program(fail_after_restart)
 
-    with pytest.warns(UntestedWarning, match=r"at shop/__init__.py:1 .*\n.* with seed 0:"):
+    with pytest.raises(AssertionError, match=r"at shop/__init__.py:1 .*\n.* with seed 0:"):
         sweep(setup, ledger.workload, ledger.check, kinds=[Bounce], second_faults=False)
 
 
