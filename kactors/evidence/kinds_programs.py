@@ -10,6 +10,7 @@ ROWS = {
     "no-faults-in-c": "gap",
     "not-simulated": "gap",
     "not-simulated/assumed": "warning",
+    "not-simulated/real": "warning",
     "program-exited": "finding",
     "real-file-changed": "gap",
     "request-tests-nothing": "gap",

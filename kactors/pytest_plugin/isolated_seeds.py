@@ -54,6 +54,7 @@ _FROM_OUTSIDE: Final = (
     "If the test passes without the simulation, it may need a thread that was started outside of "
     "it, and does not run here: {threads}."
 )
+_EARLIER_TESTS: Final = "the time at which earlier tests have ended"
 _NO_LAST_RUN: Final = (
     "This test cannot run again after the threads that it leaves have ended. To spare later tests, "
     "it has only run in forks, and so has no output or coverage."
@@ -62,6 +63,10 @@ _NO_LAST_RUN: Final = (
 
 class NeedsMachine(KactorsError):
     """A test needs something that is not simulated."""
+
+
+class LeftOut(NeedsMachine):
+    """A test that must not run for real either, such as one that would reach a real server."""
 
 
 @attrs.define
@@ -136,14 +141,14 @@ class IsolatedTest(SeededTest):
         if isinstance(outcomes, Death):
             text = f"the process that ran seed {seed} {outcomes.why}"
             if is_first:
-                raise NeedsMachine(f"{text}; run the test without the simulation")
+                raise LeftOut(f"{text}; run the test without the simulation")
             raise KactorsError(text)
-        if isinstance(outcomes, str):
-            raise NeedsMachine(outcomes)
+        if isinstance(outcomes, NeedsMachine):
+            raise outcomes
         error = outcomes[0].violation
         has_failed = error is not None and not is_skip(error)
         if is_first and has_failed and (need := self._need_from_outside(seed)):
-            raise NeedsMachine(need)
+            raise need
         if kept is None and error is None:
             self._first_pass = self._first_pass or outcomes[0]
             self._passed |= {one.schedule.seed: one for one in outcomes[1:]}
@@ -212,7 +217,7 @@ class IsolatedTest(SeededTest):
 
         return self._leaves_threads and in_copy(repeats, 2 * _RUN_S) is not True
 
-    def _need_from_outside(self, seed: int) -> str:
+    def _need_from_outside(self, seed: int) -> NeedsMachine | None:
         """Return the real thread or the earlier time for lack of which a seed fails, if any.
 
         The runs that show this have no delays, so that no race is taken for such a need.
@@ -235,24 +240,26 @@ class IsolatedTest(SeededTest):
             return explore().violation is None
 
         if isinstance(plain := in_copy(fails_and_why, _RUN_S), Death) or not plain[0]:
-            return ""
+            return None
         if thread := plain[1]:
-            return (
+            return NeedsMachine(
                 f"it waits for the thread {thread}, which was started outside of the simulation; "
                 "start that thread in the test"
             )
         starts = {}
         if end_ns := max(self.ends_ns, default=0):
-            starts["the time at which earlier tests have ended"] = end_ns, EPOCH_NS + end_ns
+            starts[_EARLIER_TESTS] = end_ns, EPOCH_NS + end_ns
         # Whole seconds, as in other runs, so that the result does not depend on the moment.
         starts["the machine's time"] = ceil(monotonic()) * NANOSECONDS, ceil(time()) * NANOSECONDS
         for start, clocks_ns in starts.items():
             if in_copy(partial(passes_from, clocks_ns), _RUN_S) is True:
-                return (
+                # A real run would compare its clocks with the virtual times of earlier tests.
+                kind = LeftOut if start == _EARLIER_TESTS else NeedsMachine
+                return kind(
                     f"it needs clocks that go on from {start}, but each run begins on 2026-01-01; "
                     "use only times that the test itself has read"
                 )
-        return ""
+        return None
 
     def _add_client(self, world: World) -> WorldHost:
         """Give it the machine's name, which modules and shared fixtures may have stored."""
@@ -267,13 +274,13 @@ class IsolatedTest(SeededTest):
 
     def _in_a_row(
         self, seed: int, kept: Sequence[str] | None, longest_ns: int | None, has_gone_on: mmap
-    ) -> list[SeedOutcome] | str:
+    ) -> list[SeedOutcome] | NeedsMachine:
         """Make a run, and those of the next seeds that pass; or return why that is impossible."""
         go_unseen()
         began, first = monotonic(), super().explore(seed, kept, longest_ns)
-        reason = _need_of(first) or (self.last_seed is None and _first_need_of(first))
-        if reason and not self._has_failed:  # a skip would hide that failure
-            return reason
+        need = _need_of(first) or (_first_need_of(first) if self.last_seed is None else None)
+        if need and not self._has_failed:  # which would be hidden
+            return need
         if first.findings or kept is not None or not self._forks_go_on:
             return [_portable(first)]
         outcomes, has_gone_on[0] = [first], True
@@ -312,39 +319,41 @@ def _portable(outcome: SeedOutcome) -> SeedOutcome:
     return attrs.evolve(outcome, violation=kind(finding_of(outcome.violation)))
 
 
-def _need_of(outcome: SeedOutcome) -> str:
-    """Return what a run has needed that is not simulated; empty if there is nothing."""
+def _need_of(outcome: SeedOutcome) -> NeedsMachine | None:
+    """Return what a run has needed that is not simulated, if anything."""
     for error in _with_causes(outcome.violation):
         if isinstance(error, NotSimulated):
-            return _reason_in(str(error))
+            return NeedsMachine(_reason_in(str(error)))
         if isinstance(error, socket.gaierror):
-            return (
+            return LeftOut(
                 f"it looks up a name that the simulated network does not have: {error}; "
                 "use a local server that the test starts"
             )
     # The test may have caught the refusal, and gone another way than on a real machine.
     refusals = (one for one in outcome.warnings if one.fields.get("feature") == "refusal")
-    return _reason_in(next(refusals, ""))
+    return next((NeedsMachine(_reason_in(refusal)) for refusal in refusals), None)
 
 
-def _first_need_of(outcome: SeedOutcome) -> str:
+def _first_need_of(outcome: SeedOutcome) -> NeedsMachine | None:
     """Return a need of the first run, which in a later one would be the result of a race."""
     if outcome.violation is None:
-        return ""
+        return None
     if any(isinstance(error, NeverAwaitsError) for error in _with_causes(outcome.violation)):
-        return (
+        return NeedsMachine(
             "a thread keeps running without a wait, so no other thread or timer gets its turn: "
             "let it sleep or wait"
         )
     if any(one.fields.get("feature") == "time-machine" for one in outcome.warnings):
-        return "it sets the time with time-machine, which simulated clocks ignore; freezegun works"
+        return NeedsMachine(
+            "it sets the time with time-machine, which simulated clocks ignore; freezegun works"
+        )
     if outcome.file_of_process:
-        return (
+        return NeedsMachine(
             f"it reads {outcome.file_of_process}, which does not describe a simulated process: "
-            "mock that, or run the test without the simulation"
+            "mock that"
         )
     if outcome.missing_hosts:
-        return (
+        return LeftOut(
             f"it connects to {outcome.missing_hosts[0]}, which the simulated network lacks: "
             "use a local server that the test starts"
         )
@@ -356,11 +365,11 @@ def _first_need_of(outcome: SeedOutcome) -> str:
                 probe.bind(("127.0.0.1", port))
             except OSError as error:
                 if error.errno == errno.EADDRINUSE:
-                    return (
+                    return LeftOut(
                         f"it connects to port {port}, whose server runs on the real machine: "
                         "start that server in a fixture of the test"
                     )
-    return ""
+    return None
 
 
 def _reason_in(refusal: str) -> str:

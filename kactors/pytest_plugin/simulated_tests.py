@@ -14,7 +14,8 @@ There are two kinds of tests:
 
 * An *isolated* test is an ordinary one, chosen with ``--kactors-simulate`` or the marker
   ``kactors_simulate``. It was not written to be repeated, so its seeds run in forked processes. If
-  it needs something that is not simulated, it is left out, which is a gap.
+  it needs something that is not simulated, it runs once on the real machine. It is left out, which
+  is a gap, if it would reach a real server or end pytest's process there.
 * A *decorated* test has ``@simulate``, which stores its settings in the attribute `SETTINGS` of the
   function. Its seeds run in this process. If its fixtures do not work in a world, they are created
   once on the real machine, and only the test's body is simulated.
@@ -41,7 +42,7 @@ from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
 from kactors.programs.patches import files as file_patches
 from kactors.programs.processes.preemption import LIKELY_SUBJECTS
-from kactors.pytest_plugin.isolated_seeds import IsolatedTest, NeedsMachine
+from kactors.pytest_plugin.isolated_seeds import IsolatedTest, LeftOut, NeedsMachine
 from kactors.pytest_plugin.item_runs import ItemRuns
 from kactors.pytest_plugin.shared_fixtures import SharedFixtures
 from kactors.pytest_plugin.shared_state import SharedState, users_modules
@@ -111,6 +112,8 @@ class SimulatedTests:
         # With `@given` above the decorator, each example has a search of its own.
         if item not in self._items or (is_decorated and "hypothesis" in item.keywords):
             return (yield)
+        if not isinstance(item, pytest.Function):  # such as a doctest, which runs as always
+            return (yield)
         search = self._search_decorated if is_decorated else self._search_isolated
         runs = self._runs = ItemRuns(item, self._fixtures, lambda: search(item, runs))
         try:
@@ -118,6 +121,12 @@ class SimulatedTests:
                 return (yield)
         finally:
             self._runs = None
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_call(self, item: pytest.Item) -> None:
+        """Say so if a chosen test cannot be simulated, because it is no function."""
+        if item in self._items and not isinstance(item, pytest.Function):
+            _warn_of_real_run(item, "it is not a Python function")
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_runtest_makereport(
@@ -135,8 +144,6 @@ class SimulatedTests:
         # The caller has the session's options, and receives the verdict.
         caller, settings = Caller.current(), _settings_of(item)
         caller.on_search()
-        if not isinstance(item, pytest.Function):
-            _leave_out(caller, "it is not a Python function, so run it without the simulation")
         # The limit of pytest-timeout is meant for one run, in real time.
         if cancel := getattr(item.config.hook, "pytest_timeout_cancel_timer", None):
             cancel(item=item)
@@ -148,13 +155,20 @@ class SimulatedTests:
         # Threads do not switch within installed packages. Note which of them seem to be under test,
         # so that the user can be told.
         LIKELY_SUBJECTS.update(likely_subjects(item.module))
+        reason = ""
         try:
             test.search(item.name)
-        except NeedsMachine as need:
+        except LeftOut as need:
             self._fixtures.files.restore()
             _leave_out(caller, str(need))
+        except NeedsMachine as need:
+            reason = str(need)
         finally:
             LIKELY_SUBJECTS.clear()
+        if reason:  # outside of the `except`, which would become the context of the test's error
+            with runs.around():
+                runs.run()
+            _warn_of_real_run(item, reason)
         self._warn_of_files()
 
     def _watch_shared_state(self, item: Any, fixture_values: list[object]) -> SharedState:
@@ -282,6 +296,13 @@ def _settings_of(item: pytest.Item) -> Settings:
     if marker is not None and (marker.args or marker.kwargs.keys() - set(names)):
         raise KactorsError(f"the marker {_MARKER} takes only the keywords {', '.join(names)}")
     return Settings(**marker.kwargs) if marker else Settings()
+
+
+def _warn_of_real_run(item: pytest.Item, reason: str) -> None:
+    """Report a test that has run only for real; a gap if its marker asks for the simulation."""
+    text = f"The test was not simulated: {reason}\n    It has run once on the real machine instead."
+    case = "" if item.get_closest_marker(_MARKER) else "real"
+    warnings.warn(Notice("not-simulated", text, case=case, feature="test"), UntestedWarning, 1)
 
 
 def _leave_out(caller: Caller, reason: str) -> NoReturn:

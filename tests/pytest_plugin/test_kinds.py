@@ -128,6 +128,12 @@ def test_decisive_option():
 
 @pytest.mark.kactors_simulate
 def test_child_process():
+    assert os.system("exit 0") == 0
+
+def test_unmarked_child_process():
+    assert os.system("exit 0") == 0
+
+def test_failing_child_process():
     assert os.system("exit 1") == 0
 """
 
@@ -354,6 +360,17 @@ def test_a_warning_lets_its_test_pass(run, test):
 @pytest.mark.parametrize("test", ["ordered_locks", "no_race", "retries"])
 def test_a_correct_twin_has_no_notice(run, test):
     assert run(test, "--kactors-strict")[0] == 0
+
+
+@pytest.mark.reports("not-simulated/real")
+def test_a_test_that_the_option_cannot_simulate_has_its_real_result(run):
+    status, output = run("unmarked_child_process", "--kactors-simulate")
+
+    assert status == 0
+    assert "  warning: The test was not simulated" in output
+    assert (
+        run("failing_child_process", "--kactors-simulate", "--kactors-accept=not-simulated")[0] == 1
+    )
 
 
 def test_a_check_without_a_result_can_fail_after_the_workload_has_given_up(run):

@@ -407,10 +407,13 @@ UNSIMULATED = """
     import asyncio, ctypes, socket, subprocess, pytest
     from races import seed
 
-    def test_misses_a_process():
+    def test_passes_for_real_with_a_process():
         subprocess.run(["true"])
 
-    def test_misses_a_refusal_that_it_catches():
+    def test_fails_for_real_after_a_child():
+        subprocess.run(["false"], check=True)
+
+    def test_passes_for_real_with_a_refusal_that_it_catches():
         with pytest.raises(OSError):
             subprocess.run(["no such program"])
 
@@ -460,7 +463,7 @@ def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
     words = ("--kactors-keep-going", "--doctest-modules", "-p", "no:faulthandler")
     result = run(UNSIMULATED, "--kactors-simulate", *words)
 
-    assert result.outcomes.pop("test_it.test_passes_after_them") == "inconclusive"
+    assert result.outcomes.pop("test_it.test_passes_after_them") == "passed"
     assert are_as_named(result.outcomes)
     assert "seed 2 was killed by SIGABRT" in result.texts["test_fails_with_a_later_crash"]
     result.stdout.fnmatch_lines_random(
@@ -470,7 +473,7 @@ def test_a_test_that_needs_the_machine_is_listed_with_the_reason(run):
             "* was not simulated: it connects to port *",
             "* was not simulated: it connects to 192.0.2.1, *",
             "* was not simulated: * was killed by SIGABRT*",
-            "* was not simulated: it is not a Python function, so run it without the simulation*",
+            "* was not simulated: it is not a Python function*",
         ]
     )
     strict = run(UNSIMULATED, "--kactors-simulate", "--kactors-strict", "-k", "process or warning")
@@ -495,7 +498,7 @@ def test_a_test_has_the_name_of_the_machine_but_not_its_processes(run):
                 assert socket.gethostbyaddr(address)[0] == NAME
                 assert socket.getnameinfo((address, 80), 0)[0] == NAME
 
-        def test_misses_its_own_process():
+        def test_passes_for_real_with_its_own_process():
             assert "pytest" in pathlib.Path(f"/proc/{os.getpid()}/cmdline").read_text()
 
         def test_passes_without_its_own_process():
@@ -844,8 +847,8 @@ def test_a_test_that_needs_an_earlier_time_or_a_real_thread_is_not_simulated(run
         @pytest.fixture(scope="module")
         def issued(): return time.time(), time.monotonic()
 
-        def test_misses_a_date(issued): assert issued[0] <= time.time()
-        def test_misses_an_uptime(issued): assert issued[1] <= time.monotonic()
+        def test_passes_for_real_with_a_date(issued): assert issued[0] <= time.time()
+        def test_passes_for_real_with_an_uptime(issued): assert issued[1] <= time.monotonic()
 
         def test_passes_and_reads_the_clock():
             time.sleep(10)
@@ -855,7 +858,7 @@ def test_a_test_that_needs_an_earlier_time_or_a_real_thread_is_not_simulated(run
             asyncio.run(asyncio.sleep(0.5))
             assert 0.5 <= time.monotonic() - readings[0] < 1
 
-        def test_misses_a_job():
+        def test_passes_for_real_with_a_job():
             jobs.put(done := threading.Event())
             assert done.wait(2)
 
@@ -869,9 +872,9 @@ def test_a_test_that_needs_an_earlier_time_or_a_real_thread_is_not_simulated(run
     result = run(source, "--kactors-simulate")
 
     assert are_as_named(result.outcomes)
-    assert "go on from the machine's time" in result.texts["test_misses_a_date"]
-    assert "earlier tests have ended" in result.texts["test_misses_a_later_reading"]
-    assert "waits for the thread 'worker'" in result.texts["test_misses_a_job"]
+    assert "go on from the machine's time" in result.stdout.str()
+    assert "earlier tests have ended" in result.stdout.str()
+    assert "waits for the thread 'worker'" in result.stdout.str()
     assert "does not run here: 'worker'" in result.texts["test_fails_at_any_time"]
     assert "'worker'" not in result.texts["test_fails_with_a_race"]
 
@@ -883,7 +886,7 @@ def test_a_test_that_needs_the_clock_of_time_machine_is_not_simulated(run):
         from unittest.mock import Mock
 
         @time_machine.travel(0, tick=False)
-        def test_misses_a_travel(): assert time.time() == 0
+        def test_passes_for_real_with_a_travel(): assert time.time() == 0
 
         @pytest.fixture
         def travel():
@@ -899,7 +902,7 @@ def test_a_test_that_needs_the_clock_of_time_machine_is_not_simulated(run):
     result = run(source, "--kactors-simulate")
 
     assert are_as_named(result.outcomes)
-    assert "time-machine" in result.texts["test_misses_a_travel"]
+    assert "time-machine" in result.stdout.str()
 
 
 @pytest.mark.slow
@@ -914,7 +917,7 @@ def test_a_thread_that_spins_is_not_simulated(run, pytester):
     source = """
         import threading, time
 
-        def test_misses_a_spinning_thread():
+        def test_passes_for_real_with_a_spinning_thread():
             def spin():
                 while not is_done:
                     pass

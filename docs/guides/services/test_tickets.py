@@ -13,6 +13,7 @@ def start(world):
     wallet.run_program("uvicorn wallet:app --host 0.0.0.0 --log-level warning")
     world.add_host("tickets").run_program("python tickets.py")
     world.add_host("client")
+    world.wait_for_port("tickets", 8080)
 
 
 async def buy_tickets(_system):

@@ -6,6 +6,7 @@ import pytest
 
 from kactors.actors import World
 from kactors.faults import UntestedWarning
+from kactors.programs import ProgramError
 from kactors.programs.native import disk_of
 from tests.programs.running import status_of
 
@@ -156,6 +157,7 @@ def test_a_stalled_disk_holds_the_call_and_counts_it(start, steps):
         ("misdirected_write", "write 1", ""),
     ],
 )
+@pytest.mark.filterwarnings("ignore:.*had mapped a file:kactors.faults.UntestedWarning")
 def test_a_fault_is_counted_and_no_later_sync_saves_its_page(start, fault, steps, failed):
     with start(f"{MAP} sleep 2 {steps} sleep 2 fsync 0") as (world, machine, program):
         setattr(machine.disk.faults, f"{fault}_per_million", 1_000_000)
@@ -173,8 +175,8 @@ def test_a_fault_is_counted_and_no_later_sync_saves_its_page(start, fault, steps
 )
 def test_a_page_of_a_failed_sync_stays_lost_after_a_restart(start, c_program, successor, page):
     """Unless it is written again; that it can still be read proves nothing."""
-    with (  # noqa: PT031 - the world warns at its end
-        pytest.warns(UntestedWarning, match="pages on a has exited with status 1"),
+    with (  # noqa: PT012 - the world raises at its end
+        pytest.raises(ProgramError, match="pages on a has exited with status 1"),
         start("sleep 2 write 1 fsync 0 exit 1") as (world, machine, _),
     ):
         machine.disk.faults.sync_error_per_million = 1_000_000

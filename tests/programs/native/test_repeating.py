@@ -44,6 +44,7 @@ def test_signals_that_the_caller_ignores_still_end_programs(run: Run) -> None:
     assert program.output == ""
 
 
+@pytest.mark.filterwarnings("ignore:.*kcmp:kactors.faults.UntestedWarning")
 def test_what_is_not_virtual_is_named(run: Run, c_program: Compile) -> None:
     program = run(str(c_program("unheld")))
 
