@@ -159,7 +159,7 @@ def test_a_wait_of_five_minutes_on_an_executables_own_clock_is_reported(arrivals
 
     result, _ = replay(trace, f"--scheduler={POLLING}")
 
-    assert result.exit_code == 0, result.output
+    assert result.exit_code == (3 if warns else 0), result.output
     assert (":late-retry]" in result.output) is warns
 
 
@@ -175,7 +175,7 @@ def test_the_five_minutes_count_for_each_pod_and_go_on_when_a_waiting_one_is_del
 
     result, _ = replay(trace, f"--scheduler={POLLING}")
 
-    assert result.exit_code == 0, result.output
+    assert result.exit_code == (3 if warns else 0), result.output
     assert (":late-retry]" in result.output) is warns
 
 

@@ -91,10 +91,11 @@ def test_a_rate_limit_for_an_executable_gets_a_warning(workload):
         ([], ("--pods=4", "--speedup=2"), "--speedup has no effect"),
     ],
 )
-def test_what_cannot_have_an_effect_gives_a_warning(profiles, options, warning):
+def test_what_cannot_have_an_effect_is_named(profiles, options, warning):
     result = run(*ON_NODES, configured(*profiles), *options)
 
-    assert result.exit_code == 0, result.output
+    is_harmless = any(word in warning for word in ("mentions", "--pods"))
+    assert result.exit_code == (0 if is_harmless else 3), result.output
     assert warning in result.stderr
     assert "--priority low" not in result.stderr
 

@@ -114,7 +114,7 @@ def test_the_figures_follow_from_the_rows_of_the_pods(jobs, added, until):
         f"pod,j{number},{arrival},{duration or ''},{cpu},{count},,g{number}\n"
         for number, (arrival, duration, cpu, count) in enumerate([(0, 5, 1, 1), *jobs])
     )
-    options = [f"--until={until}s"] if until else []
+    options = ["--accept=figures-distorted", *([f"--until={until}s"] if until else [])]
 
     _, overview, figures, pods = bench(f"{HEADER}{rows}add-node,b,{added},,4,,,\n", *options)
 

@@ -100,7 +100,7 @@ class Mine(ScorePlugin):
     def score(self, state, pod, node):
         at_work()
         self.calls += 1
-        return 101 if BUG and self.calls > 2 else 1
+        return 101 if BUG and self.calls > 2 else self.calls % 2
 """
 SWEEP = """
 import contextlib, socket
