@@ -275,21 +275,17 @@ def properties(pytester, name):
     return [one.get("value") for one in found if one.get("name") == name]
 
 
-def row(test, shown, *rest):
-    return pytest.param(test, *rest, id=test, marks=pytest.mark.reports(shown))
-
-
 @pytest.mark.parametrize(
     ("test", "fields"),
     [
-        row("deadlock", "deadlock", ":main"),
-        row("race", "unhandled-error", r":test:KeyError:expire:\w{6}"),
-        row("error_of_the_subject", "unhandled-error", r":test:LookupError:fail:\w{6}"),
-        row("error_that_needs_a_delay", "unhandled-error", r":test:LookupError:fail_if_late:\w{6}"),
-        row("exit_after_a_fault", "program-exited", r":main:1:ValueError:lambda-\w{6}:\w{6}"),
-        row("supervisor", "supervisor-gave-up", ":a"),
-        row("dead_task", "unhandled-error", r":main:LookupError:fail:\w{6}"),
-        row("late_failure", "late-work-untested", ""),
+        pytest.param("deadlock", ":main", marks=pytest.mark.reports("deadlock")),
+        pytest.param("race", r":test:KeyError:expire:\w{6}", marks=pytest.mark.reports("unhandled-error")),
+        pytest.param("error_of_the_subject", r":test:LookupError:fail:\w{6}", marks=pytest.mark.reports("unhandled-error")),
+        pytest.param("error_that_needs_a_delay", r":test:LookupError:fail_if_late:\w{6}", marks=pytest.mark.reports("unhandled-error")),
+        pytest.param("exit_after_a_fault", r":main:1:ValueError:lambda-\w{6}:\w{6}", marks=pytest.mark.reports("program-exited")),
+        pytest.param("supervisor", ":a", marks=pytest.mark.reports("supervisor-gave-up")),
+        pytest.param("dead_task", r":main:LookupError:fail:\w{6}", marks=pytest.mark.reports("unhandled-error")),
+        pytest.param("late_failure", "", marks=pytest.mark.reports("late-work-untested")),
     ],
 )
 def test_a_finding_fails_its_test_until_its_id_is_accepted(run, pytester, test, fields):
@@ -319,15 +315,15 @@ def test_a_finding_of_a_search_is_replayed(run, pytester, test):
 @pytest.mark.parametrize(
     ("test", "code", "options"),
     [
-        row("child_process", "not-simulated", "not-simulated", ()),
-        row("decisive_option", "ignored-input", "ignored-input", ()),
-        row("gives_up_without_a_result", "workload-gave-up", "workload-gave-up", ()),
-        row("spare_host", "host-without-fault", "host-without-fault", ()),
-        row("idle", "workload-idle", "workload-idle", ()),
-        row("late_skip", "late-work-untested/skipped", "late-work-untested", ()),
-        row("real_file", "real-file-changed", "real-file-changed", ()),
-        row("varying", "run-not-repeated", "run-not-repeated", ()),
-        row("cut_short", "runs-left", "runs-left", ("--kactors-runs=1",)),
+        pytest.param("child_process", "not-simulated", (), marks=pytest.mark.reports("not-simulated")),
+        pytest.param("decisive_option", "ignored-input", (), marks=pytest.mark.reports("ignored-input")),
+        pytest.param("gives_up_without_a_result", "workload-gave-up", (), marks=pytest.mark.reports("workload-gave-up")),
+        pytest.param("spare_host", "host-without-fault", (), marks=pytest.mark.reports("host-without-fault")),
+        pytest.param("idle", "workload-idle", (), marks=pytest.mark.reports("workload-idle")),
+        pytest.param("late_skip", "late-work-untested", (), marks=pytest.mark.reports("late-work-untested/skipped")),
+        pytest.param("real_file", "real-file-changed", (), marks=pytest.mark.reports("real-file-changed")),
+        pytest.param("varying", "run-not-repeated", (), marks=pytest.mark.reports("run-not-repeated")),
+        pytest.param("cut_short", "runs-left", ("--kactors-runs=1",), marks=pytest.mark.reports("runs-left")),
     ],
 )
 def test_a_gap_makes_its_test_inconclusive_until_it_is_accepted(run, pytester, test, code, options):
@@ -343,11 +339,11 @@ def test_a_gap_makes_its_test_inconclusive_until_it_is_accepted(run, pytester, t
 @pytest.mark.parametrize(
     "test",
     [
-        row("planted_error", "unhandled-error/intended"),
-        row("reset_in_a_handler", "unhandled-error/connection"),
-        row("error_that_is_read_later", "unhandled-error/pending"),
-        row("tuned_socket", "ignored-input/tuning"),
-        row("gives_up_and_is_checked", "workload-gave-up/checked"),
+        pytest.param("planted_error", marks=pytest.mark.reports("unhandled-error/intended")),
+        pytest.param("reset_in_a_handler", marks=pytest.mark.reports("unhandled-error/connection")),
+        pytest.param("error_that_is_read_later", marks=pytest.mark.reports("unhandled-error/pending")),
+        pytest.param("tuned_socket", marks=pytest.mark.reports("ignored-input/tuning")),
+        pytest.param("gives_up_and_is_checked", marks=pytest.mark.reports("workload-gave-up/checked")),
     ],
 )
 def test_a_warning_lets_its_test_pass(run, test):
