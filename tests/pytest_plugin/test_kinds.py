@@ -279,12 +279,30 @@ def properties(pytester, name):
     ("test", "fields"),
     [
         pytest.param("deadlock", ":main", marks=pytest.mark.reports("deadlock")),
-        pytest.param("race", r":test:KeyError:expire:\w{6}", marks=pytest.mark.reports("unhandled-error")),
-        pytest.param("error_of_the_subject", r":test:LookupError:fail:\w{6}", marks=pytest.mark.reports("unhandled-error")),
-        pytest.param("error_that_needs_a_delay", r":test:LookupError:fail_if_late:\w{6}", marks=pytest.mark.reports("unhandled-error")),
-        pytest.param("exit_after_a_fault", r":main:1:ValueError:lambda-\w{6}:\w{6}", marks=pytest.mark.reports("program-exited")),
+        pytest.param(
+            "race", r":test:KeyError:expire:\w{6}", marks=pytest.mark.reports("unhandled-error")
+        ),
+        pytest.param(
+            "error_of_the_subject",
+            r":test:LookupError:fail:\w{6}",
+            marks=pytest.mark.reports("unhandled-error"),
+        ),
+        pytest.param(
+            "error_that_needs_a_delay",
+            r":test:LookupError:fail_if_late:\w{6}",
+            marks=pytest.mark.reports("unhandled-error"),
+        ),
+        pytest.param(
+            "exit_after_a_fault",
+            r":main:1:ValueError:lambda-\w{6}:\w{6}",
+            marks=pytest.mark.reports("program-exited"),
+        ),
         pytest.param("supervisor", ":a", marks=pytest.mark.reports("supervisor-gave-up")),
-        pytest.param("dead_task", r":main:LookupError:fail:\w{6}", marks=pytest.mark.reports("unhandled-error")),
+        pytest.param(
+            "dead_task",
+            r":main:LookupError:fail:\w{6}",
+            marks=pytest.mark.reports("unhandled-error"),
+        ),
         pytest.param("late_failure", "", marks=pytest.mark.reports("late-work-untested")),
     ],
 )
@@ -315,15 +333,37 @@ def test_a_finding_of_a_search_is_replayed(run, pytester, test):
 @pytest.mark.parametrize(
     ("test", "code", "options"),
     [
-        pytest.param("child_process", "not-simulated", (), marks=pytest.mark.reports("not-simulated")),
-        pytest.param("decisive_option", "ignored-input", (), marks=pytest.mark.reports("ignored-input")),
-        pytest.param("gives_up_without_a_result", "workload-gave-up", (), marks=pytest.mark.reports("workload-gave-up")),
-        pytest.param("spare_host", "host-without-fault", (), marks=pytest.mark.reports("host-without-fault")),
+        pytest.param(
+            "child_process", "not-simulated", (), marks=pytest.mark.reports("not-simulated")
+        ),
+        pytest.param(
+            "decisive_option", "ignored-input", (), marks=pytest.mark.reports("ignored-input")
+        ),
+        pytest.param(
+            "gives_up_without_a_result",
+            "workload-gave-up",
+            (),
+            marks=pytest.mark.reports("workload-gave-up"),
+        ),
+        pytest.param(
+            "spare_host", "host-without-fault", (), marks=pytest.mark.reports("host-without-fault")
+        ),
         pytest.param("idle", "workload-idle", (), marks=pytest.mark.reports("workload-idle")),
-        pytest.param("late_skip", "late-work-untested", (), marks=pytest.mark.reports("late-work-untested/skipped")),
-        pytest.param("real_file", "real-file-changed", (), marks=pytest.mark.reports("real-file-changed")),
-        pytest.param("varying", "run-not-repeated", (), marks=pytest.mark.reports("run-not-repeated")),
-        pytest.param("cut_short", "runs-left", ("--kactors-runs=1",), marks=pytest.mark.reports("runs-left")),
+        pytest.param(
+            "late_skip",
+            "late-work-untested",
+            (),
+            marks=pytest.mark.reports("late-work-untested/skipped"),
+        ),
+        pytest.param(
+            "real_file", "real-file-changed", (), marks=pytest.mark.reports("real-file-changed")
+        ),
+        pytest.param(
+            "varying", "run-not-repeated", (), marks=pytest.mark.reports("run-not-repeated")
+        ),
+        pytest.param(
+            "cut_short", "runs-left", ("--kactors-runs=1",), marks=pytest.mark.reports("runs-left")
+        ),
     ],
 )
 def test_a_gap_makes_its_test_inconclusive_until_it_is_accepted(run, pytester, test, code, options):
@@ -341,9 +381,13 @@ def test_a_gap_makes_its_test_inconclusive_until_it_is_accepted(run, pytester, t
     [
         pytest.param("planted_error", marks=pytest.mark.reports("unhandled-error/intended")),
         pytest.param("reset_in_a_handler", marks=pytest.mark.reports("unhandled-error/connection")),
-        pytest.param("error_that_is_read_later", marks=pytest.mark.reports("unhandled-error/pending")),
+        pytest.param(
+            "error_that_is_read_later", marks=pytest.mark.reports("unhandled-error/pending")
+        ),
         pytest.param("tuned_socket", marks=pytest.mark.reports("ignored-input/tuning")),
-        pytest.param("gives_up_and_is_checked", marks=pytest.mark.reports("workload-gave-up/checked")),
+        pytest.param(
+            "gives_up_and_is_checked", marks=pytest.mark.reports("workload-gave-up/checked")
+        ),
     ],
 )
 def test_a_warning_lets_its_test_pass(run, test):

@@ -29,7 +29,6 @@ from greenlet import GreenletExit
 from kactors.programs.current import current, outside_of_programs
 from kactors.programs.patches.locks import deadlocked
 from kactors.programs.processes.harmless_errors import (
-    NETWORK_ERRORS,  # noqa: F401
     has_ended_handler,
     is_of_libraries,
     is_of_network,

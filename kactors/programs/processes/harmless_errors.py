@@ -17,10 +17,10 @@ from typing import Final
 
 from kactors.runtime.frames import is_users
 
-NETWORK_ERRORS: Final = (ConnectionError, TimeoutError, EOFError)
-"""Exceptions with which code ends whenever the network fails."""
-
-_FURTHER_NETWORK_ERRORS: Final = (socket.gaierror, ssl.SSLEOFError, ssl.SSLZeroReturnError)
+_NETWORK_ERRORS: Final = (
+    *(ConnectionError, TimeoutError, EOFError),
+    *(socket.gaierror, ssl.SSLEOFError, ssl.SSLZeroReturnError),
+)
 _NETWORK_NUMBERS: Final = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ENOTCONN)
 #: The modules whose frames lie between the start of a thread and the function that it was given.
 _STARTERS: Final = ("threading", "concurrent.", "kactors.")
@@ -34,7 +34,7 @@ def is_of_network(error: BaseException | None) -> bool:
     seen: set[int] = set()
     while error is not None and id(error) not in seen:
         seen.add(id(error))
-        if isinstance(error, (*NETWORK_ERRORS, *_FURTHER_NETWORK_ERRORS)):
+        if isinstance(error, _NETWORK_ERRORS):
             return True
         if isinstance(error, OSError) and error.errno in _NETWORK_NUMBERS:
             return True
