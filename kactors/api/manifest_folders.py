@@ -17,6 +17,7 @@ from kactors.api.manifests import MANIFEST_SUFFIXES
 from kactors.api.other_tools import other_tool_advice
 from kactors.api.registry import REGISTRY
 from kactors.console.plain_text import listed
+from kactors.errors import UntestedWarning
 from kactors.evidence.notice import Notice
 from kactors.wire.documents import BYTES_MAX, MalformedDocument, decoded, read_documents
 
@@ -137,8 +138,11 @@ def folder_contents(
 def warn_ignored(folder: Path, sentences: Iterable[str]) -> None:
     """Warn of the parts of a folder that were not read, for callers that have no report."""
     for sentence in sentences:
+        # Under pytest, only this category reaches the verdict.
+        is_serious = isinstance(sentence, Notice) and sentence.kind != "warning"
+        category = UntestedWarning if is_serious else UserWarning
         # The warning is about the folder, and not about a line of code.
-        warnings.warn_explicit(sentence, UserWarning, str(folder), 0, registry=_WARNED)
+        warnings.warn_explicit(sentence, category, str(folder), 0, registry=_WARNED)
 
 
 def is_hidden(path: Path) -> bool:

@@ -37,6 +37,7 @@ ROWS = {
     "grace-period": "finding",
     "hook-fails": "finding",
     "hook-order": "finding",
+    "image-unused/shared": "warning",
     "immutable-field": "finding",
     "ingress-not-called": "warning",
     "invalid-hook": "finding",

@@ -36,7 +36,7 @@ from kactors.resilience.diagnosis.findings import Finding, findings_of
 from kactors.resilience.diagnosis.limits import Limits
 from kactors.resilience.diagnosis.regressions import is_known, worse_cells
 from kactors.resilience.diagnosis.remarks import beside_findings
-from kactors.resilience.diagnosis.untested import untested_parts
+from kactors.resilience.diagnosis.untested import simulated_images, untested_parts
 from kactors.resilience.fixes.search import FixSearch
 from kactors.resilience.fixes.value_search import ValueSearch
 from kactors.resilience.inputs.intake import Intake, InvalidObjects, take_in
@@ -95,6 +95,7 @@ class Check:
             the table of results.
         images: the paths of container images whose programs really run. The containers of all
             other images are simulated.
+        shares_images: whether other releases get the same images, and may use the rest.
         assume: the values of ``--assume``, such as the time that a program needs to start.
         max_outage, max_lost: the tolerated seconds of outage and share of lost calls, as typed.
         acceptance: the notices that the user has accepted.
@@ -120,6 +121,7 @@ class Check:
     lifecycle: Lifecycle = attrs.field(factory=Lifecycle)
     table: Table = attrs.field(factory=Table)
     images: tuple[str, ...] = ()
+    shares_images: bool = False
     assume: Sequence[str] = ()
     max_outage: Sequence[str] = ()
     max_lost: Sequence[str] = ()
@@ -362,7 +364,10 @@ class Check:
         if self.chart is not None and self.chart.options.release == "release":
             assumptions.append(_DEFAULT_NAME_NOTE)
         baseline = self.baseline
-        remarks = (*self.ignored, *intake.warnings, *untested_parts(trial, findings, self.events))
+        remarks = [*self.ignored, *intake.warnings, *untested_parts(trial, findings, self.events)]
+        if self.images:
+            images = load_images(self.images)
+            remarks += simulated_images(trial, images, are_shared=self.shares_images)
         return Result(
             name=self.name,
             seed=self.seed,
@@ -371,7 +376,7 @@ class Check:
             findings=_worst_first(findings),
             fix_search=fix_search,
             regressions=dict(worse_cells(trial, findings, baseline)) if baseline else None,
-            untested=tuple(beside_findings(one, findings, intake, baseline) for one in remarks),
+            untested=tuple(beside_findings(remarks, findings, intake, baseline)),
             earlier=baseline.notices if baseline else (),
             acceptance=self.acceptance,
             assumptions=tuple(assumptions),

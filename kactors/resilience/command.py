@@ -132,10 +132,18 @@ def check_release(
             )
         if options["charts"] and not (new.in_repository or options["previous"]):
             say(f"warning: --charts has no effect, because {path} refers to no chart")
+        unused = None
         if options["namespace"] and options["namespace"] != new.namespace:
-            say(f"warning: --namespace has no effect, because {path} deploys to {new.namespace}")
+            unused = Notice(
+                "ignored-input",
+                f"--namespace has no effect, because {path} deploys to {new.namespace}: change "
+                "the namespace there, or remove the option",
+                input="--namespace",
+            )
         earlier = find_earlier(new) if find_earlier else Earlier(_read_previous(options, scratch))
         check = check_of(path, new, earlier, options)
+        if unused:
+            check = attrs.evolve(check, ignored=(*check.ignored, unused))
         try:
             return check.run(
                 new.source.objects, lambda step: look(f"{check.name}, {step}"), on_table

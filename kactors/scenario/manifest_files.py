@@ -72,7 +72,8 @@ def manifests(
             )
         if namespace:
             text = f"the namespace {namespace} applies only to charts: set it in each manifest"
-            warnings.warn(text, UserWarning, stacklevel=2)
+            gap = Notice("ignored-input", text, input="namespace", of=namespace)
+            warnings.warn(UntestedWarning(gap), stacklevel=2)
     options = ChartOptions(values=files, settings=settings, namespace=namespace, is_upgrade=upgrade)
     objects: list[Object] = []
     for path in map(Path, paths):

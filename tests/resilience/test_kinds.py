@@ -2,7 +2,6 @@
 
 import json
 from pathlib import Path
-from types import SimpleNamespace
 from unittest.mock import patch
 from xml.etree import ElementTree as ET
 
@@ -11,6 +10,7 @@ from click.testing import CliRunner
 
 from kactors.cli.main import main
 from kactors.evidence.notice import Notice
+from kactors.images import Image, Images
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.inputs.lifecycle import Lifecycle
@@ -97,6 +97,11 @@ def two_charts(template):
         "../charts/other/Chart.yaml": {"apiVersion": "v2", "name": "other", "version": "1.0.0"},
         "../charts/other/templates/all.yaml": CONFIG % template,
     }
+
+
+def rename_label(release):
+    release.spec["selector"] = {"matchLabels": {"name": "web"}}
+    release.spec["template"]["metadata"]["labels"] |= {"name": "web"}
 
 
 def misspell(release):
@@ -195,6 +200,7 @@ INPUTS = [
     pytest.param(
         release(install={"disableHooks": True}), [APP], marks=pytest.mark.reports("ignored-input")
     ),
+    pytest.param(argo(), [APP, "--namespace=other"], marks=pytest.mark.reports("ignored-input")),
     pytest.param(
         release(serviceAccountName="flux", install={"disableWait": True}),
         [APP], marks=pytest.mark.reports("ignored-input/tuning"),
@@ -281,6 +287,16 @@ INPUTS = [
         [APP], marks=pytest.mark.reports("upgrade-not-rendered"),
     ),
     pytest.param(
+        {"app/all.yaml": web(lambda w: w.spec["template"]["spec"].update(securityContext={
+            "sysctls": [{"name": "net.core.somaxconn", "value": "1024"}]}))},
+        [APP], marks=pytest.mark.reports("unsafe-sysctl"),
+    ),
+    pytest.param(
+        release(resource("Secret", "values", stringData={"password": "abcdefgh"}),
+                valuesFrom=[SECRET_VALUES[0] | {"valuesKey": "pasword", "targetPath": "a"}]),
+        [APP], marks=pytest.mark.reports("values-not-read"),
+    ),
+    pytest.param(
         plain(resource("Secret", data={"a": CIPHERTEXT}, sops={})),
         [APP], marks=pytest.mark.reports("values-encrypted"),
     ),
@@ -349,11 +365,17 @@ def test_a_cluster_with_one_zone_passes():
     assert check(dump=dump_of("aaa", "2"), fail_on="broken").judgement.exit_status == 0
 
 
-@pytest.mark.reports("containers-simulated")
-def test_a_container_without_its_image_passes(monkeypatch):
-    images = SimpleNamespace(find=lambda _: None)
-    monkeypatch.setattr("kactors.resilience.check.load_images", lambda _: images)
-    assert check(images=("none",)).judgement.exit_status == 0
+@pytest.mark.reports("containers-simulated", "image-unused", "image-unused/shared")
+def test_a_container_may_lack_its_image_but_a_given_image_needs_a_container(quick):
+    other = Web("other")
+    other.container["image"] = "other:1"
+    more = web(lambda release: release.container.update(image="other:1"))
+    commit(plain(*other.objects) | {"more/all.yaml": more})
+    for name, status in {"web:1": 0, "web:2": 3}.items():
+        images = Images([Image(names=(name,), root="")])
+        with patch("kactors.resilience.check.load_images", return_value=images):
+            assert quick(APP, "--images=.")[0] == status
+            assert quick(".", "--all", "--images=.")[0] == status
 
 
 def test_a_pinned_revision_is_read_from_its_clone_and_a_branch_is_the_working_tree():
@@ -474,6 +496,16 @@ def test_an_old_release_that_does_not_come_up_is_a_gap_unless_it_is_known_to_be_
     assert repair.judgement.exit_status == 0
 
 
+def test_an_untested_rollback_is_a_gap_unless_a_finding_explains_it():
+    rollback = Notice("upgrade-not-tested", "the upgrade has failed", reason="rollback")
+    assert check(trial={"warnings": [rollback]}).judgement.exit_status == 3
+    with small_cluster():
+        result = Check(
+            events=("helm-upgrade", "helm-rollback"), fixes=False, lifecycle=Lifecycle(previous=WEB)
+        ).run(web(rename_label))
+    assert (result.judgement.exit_status, result.judgement.gaps) == (1, ())
+
+
 # -- baselines, repositories and reports -----------------------------------------------------------
 
 
@@ -509,6 +541,16 @@ def test_an_application_without_workloads_has_findings_which_a_baseline_knows(qu
     assert [one["verdict"] for one in result["applications"]] == ["violated"]
     Path("../baseline.json").write_text(json.dumps(result))
     assert quick(".", "--all", "--baseline=../baseline.json")[0] == 0
+    other = flux_kustomization("other", "other", postBuild={"substitute": {"A": "a"}})
+    write({"cluster/other.yaml": other, "other/all.yaml": [*WEB, *files["web/all.yaml"]]})
+    assert quick(".", "--all", "--baseline=../baseline.json")[0] == 1
+
+
+def test_a_baseline_does_not_know_the_data_of_a_removed_application(quick):
+    commit(flux(CLAIM) | {"other/all.yaml": WEB})
+    Path("../baseline.json").write_text(json.dumps(quick(".", "--all", "--fail-on=broken")[1]))
+    git("rm", "-r", CLUSTER, "web")
+    assert quick(".", "--all", "--baseline=../baseline.json")[0] == 3
 
 
 def test_a_gap_blocks_only_the_changes_of_its_application(quick):
@@ -523,7 +565,15 @@ def test_a_gap_blocks_only_the_changes_of_its_application(quick):
 def test_a_new_release_passes_and_one_whose_old_version_is_unreadable_does_not(quick):
     commit({"app/all.yaml": "apiVersion: v1\nkind: [\n"})
     write(plain() | {"new/all.yaml": WEB})
+    git("add", "new")
     assert [quick(path, "--from=HEAD")[0] for path in ("new", APP)] == [0, 3]
+
+
+def test_a_release_that_was_moved_or_is_not_in_git_is_not_new(quick):
+    commit(plain())
+    git("mv", APP, "moved")
+    write({"rendered/all.yaml": WEB})
+    assert [quick(path, "--from=HEAD")[0] for path in ("moved", "rendered")] == [3, 3]
 
 
 @pytest.mark.reports("source-not-found/diagnosed", "dependency-cycle/diagnosed")

@@ -13,7 +13,8 @@ from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.diagnosis.findings import Finding
 from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.intake import Intake
-from kactors.resilience.terms import Cause
+from kactors.resilience.inputs.lifecycle import ROLLOUT, UPGRADE
+from kactors.resilience.terms import Cause, Severity
 
 #: The case of a remark that a finding stands for, so that accepting that finding is enough.
 _DIAGNOSED: Final = "diagnosed"
@@ -46,12 +47,22 @@ def is_among(remark: Notice, earlier: Iterable[Notice]) -> bool:
 
 
 def beside_findings(
-    remark: Notice, findings: Sequence[Finding], intake: Intake, baseline: Baseline | None
-) -> Notice:
-    """Return a remark as a mere warning if a finding reports the same, or its cause."""
-    if remark.case or not _is_diagnosed(remark, findings, intake, baseline):
-        return remark
-    return remark.in_case(_DIAGNOSED)
+    remarks: Sequence[Notice],
+    findings: Sequence[Finding],
+    intake: Intake,
+    baseline: Baseline | None,
+) -> Iterator[Notice]:
+    """Yield the remarks, each as a mere warning if a finding reports the same, or its cause."""
+    has_failed_upgrade = any(remark.code == "deployer-failed" for remark in remarks) or any(
+        finding.severity is Severity.BROKEN and not {ROLLOUT, UPGRADE}.isdisjoint(finding.events)
+        for finding in findings
+    )
+    for remark in remarks:
+        if remark.id == "upgrade-not-tested:rollback":
+            is_diagnosed = has_failed_upgrade
+        else:
+            is_diagnosed = not remark.case and _is_diagnosed(remark, findings, intake, baseline)
+        yield remark.in_case(_DIAGNOSED) if is_diagnosed else remark
 
 
 def _is_diagnosed(
@@ -83,15 +94,15 @@ def _is_diagnosed(
             return set(names.split()) <= set(titles.split())
         case "job-not-finished", {"name": name}:
             jobs = {f"Job {name}", f"CronJob {name}"}
-            return any(one.is_mistake and title_of(one.subject) in jobs for one in findings)
+            broken = (one for one in findings if one.severity is Severity.BROKEN)
+            return any(title_of(one.subject) in jobs for one in broken)
         case "removed-by-upgrade", {"names": address}:
             return any(
                 address.startswith(f"{name_of(service)}.{namespace_of(service)} {port} ")
                 for service, port in parts(Cause.SERVICE_GONE)
             )
         case "upgrade-not-tested", {"reason": reason, **others}:
-            # A rollback is untested after a failed upgrade, which is a finding or deployer-failed.
             # What has never run has no upgrade, and a change that repairs it must be able to pass.
             label = others["name"] if reason == "old-down" else ""
-            return reason == "rollback" or bool(baseline and baseline.does_not_install(label))
+            return bool(baseline and baseline.does_not_install(label))
     return False

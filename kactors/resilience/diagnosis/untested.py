@@ -1,8 +1,10 @@
 """The notices about the parts of a release that the events of a check did not test."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from kactors.api.meta import name_of
+from kactors.api.objects import Object
+from kactors.api.pods import all_containers
 from kactors.console.plain_text import listed
 from kactors.evidence.notice import Notice
 from kactors.resilience.diagnosis.findings import Finding
@@ -11,7 +13,10 @@ from kactors.resilience.inputs.release import template_of
 from kactors.resilience.runs.installation import Installation
 from kactors.resilience.runs.trial import Trial
 from kactors.resilience.terms import Severity
+from kactors.scenario.runner.coverage import unused_images
+from kactors.scenario.runner.ignored_input import unsafe_sysctls
 from kactors.scenario.script.helm import HelmFailed
+lazy from kactors.images import Images
 
 
 def untested_parts(
@@ -34,6 +39,7 @@ def untested_parts(
             yield Notice("job-not-finished", text, name=name_of(failure.obj))
     yield from untested_services(release)
     yield from installation.warnings()
+    yield from _unsafe_sysctls(installation)
     yield from _untested_workloads(trial, findings, events)
     zones = {node.zone for node in installation.cluster.nodes}
     if "zone-loss" in events and len(zones) == 1:
@@ -42,8 +48,6 @@ def untested_parts(
             "--cluster to test it in a cluster with several zones"
         )
         yield Notice("single-zone", text)
-    if installation.images:
-        yield from _missing_images(installation)
 
 
 def _untested_workloads(
@@ -88,20 +92,32 @@ def _untested_workloads(
             )
 
 
-def _missing_images(installation: Installation) -> Iterator[Notice]:
-    """Yield a warning if the release uses images that were not given with ``--images``."""
-    missing = []
-    for obj in installation.release.objects:
-        template = template_of(obj)
-        if not template:
-            continue
-        spec = template["spec"]
-        containers = (*spec["containers"], *spec.get("initContainers", ()))
-        images = [container["image"] for container in containers]
-        missing += [image for image in images if not installation.is_real(image)]
-    if missing:
-        text = (
-            f"--images lacks {listed(missing)}, so these containers were simulated: add their "
-            "images to run the real programs"
-        )
-        yield Notice("containers-simulated", text)
+def _unsafe_sysctls(installation: Installation) -> Iterator[Notice]:
+    minor = installation.cluster.topology.minor
+    for owner in (*installation.release.workloads, *installation.release.jobs):
+        yield from unsafe_sysctls(owner.label, {"spec": owner.spec}, minor)
+
+
+def simulated_images(trial: Trial, images: Images, *, are_shared: bool) -> Iterator[Notice]:
+    """Yield notices if the release uses images that were not given with ``--images``.
+
+    Args:
+        are_shared: whether the images are for other releases, too.
+    """
+    installation = trial.installation
+    own = _images_in(installation.release.objects)
+    if not (missing := [image for image in own if not installation.is_real(image)]):
+        return
+    text = (
+        f"--images lacks {listed(missing)}, so these containers were simulated: add their "
+        "images to run the real programs"
+    )
+    yield Notice("containers-simulated", text)
+    references = [*own, *trial.images, *_images_in(installation.lifecycle.previous or ())]
+    for gap in unused_images(images, references, missing):
+        yield gap.in_case("shared") if are_shared else gap
+
+
+def _images_in(objects: Iterable[Object]) -> list[str]:
+    templates = filter(None, map(template_of, objects))
+    return [*dict.fromkeys(one["image"] for pod in templates for one in all_containers(pod))]

@@ -14,7 +14,7 @@ from kactors.resilience.command import BadOptions, Earlier, check_of, read_path,
 from kactors.resilience.diagnosis.baseline import Baseline
 from kactors.resilience.inputs.gitops.repository import Repository
 from kactors.resilience.inputs.reading import Reading
-from kactors.resilience.repository.revision import Tree, export, is_tracked
+from kactors.resilience.repository.revision import Tree, export, is_added, is_tracked
 from kactors.resilience.repository.settings import narrowed, with_absolute_paths
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import RenderingLost
@@ -110,7 +110,12 @@ def at_revision(path: Path, options: Mapping[str, Any], look: Progress, new: Rea
         tree, top = export(path, options["previous"], scratch()), Repository(path).root
         inner = path.resolve().relative_to(top)
         if not (tree.top / inner).exists():
-            return _without_old_release(tree, _NotYetThere(f"it has no {inner}"), baseline)
+            reason: object = _NotYetThere(f"it has no {inner}")
+            if not is_added(top, inner, options["previous"]):
+                reason = (
+                    f"{reason}, which was moved there or is not in Git (--from takes a path, too)"
+                )
+            return _without_old_release(tree, reason, baseline)
         prefix = "previous_" if has_own_values else ""
         files = options[f"{prefix}values"]
         old_options = with_absolute_paths(options) | {

@@ -100,6 +100,13 @@ def is_tracked(top: Path, file: Path) -> bool:
     return bool(_git(top, "ls-files", "--", f":(literal){file}"))
 
 
+def is_added(top: Path, path: Path, revision: str) -> bool:
+    """Return whether a path that a revision lacks is in Git, and was not moved there."""
+    renames = ("diff-index", "--cached", "--find-renames", "--diff-filter=R", "--name-only", "-z")
+    moved = _git(top, *renames, "--end-of-options", revision, "--").split("\0")
+    return is_tracked(top, path) and not any(Path(name).is_relative_to(path) for name in moved)
+
+
 def export(path: Path, revision: str, scratch: Path) -> Tree:
     """Write a revision of the repository around a path into a temporary folder.
 

@@ -60,7 +60,8 @@ def narrowed(check: Check, release: Release) -> Check:
         key: [setting for setting in getattr(check, key) if _fits(key, setting, release)]
         for key in _PARSERS
     }
-    return attrs.evolve(check, acceptance=_SharedAcceptance(check.acceptance.rules), **fitting)
+    acceptance = _SharedAcceptance(check.acceptance.rules)
+    return attrs.evolve(check, acceptance=acceptance, shares_images=True, **fitting)
 
 
 def _fits(key: str, setting: str, release: Release) -> bool:

@@ -96,8 +96,12 @@ class Survey:
 
     def _known(self) -> Iterator[Notice]:
         """Yield the findings of applications without a report that the baseline has, too."""
-        for entry in self._entries.values():
-            findings = (remark for remark in entry.remarks if remark.kind == "finding")
+        entries = self._entries.values()
+        # An id does not name its application, and must not excuse one whose own check has failed.
+        reports = (entry.report.judgement for entry in entries if entry.report)
+        failing = {finding.id for report in reports for finding in report.findings}
+        for entry in entries:
+            findings = (r for r in entry.remarks if r.kind == "finding" and r.id not in failing)
             yield from (finding for finding in findings if is_among(finding, self._earlier))
 
     def run(self) -> None:
@@ -159,11 +163,12 @@ class Survey:
         else:
             for name in sorted(self._baselines.keys() - {one.name for one in every}):
                 text = (
-                    f"{name} of the baseline is no longer deployed, or has another name; if that "
-                    "is intended, write the baseline again with --json and without --baseline"
+                    f"{name} of the baseline is no longer deployed, or has another name, and a "
+                    "baseline does not say which data goes with it: give --from REVISION to check "
+                    "that, or write the baseline again with --json and without --baseline"
                 )
                 self._warnings.append(
-                    Notice("application-removed", text, case=NO_LOSS.case, application=name)
+                    Notice("application-removed", text, case="unknown", application=name)
                 )
 
     @property
@@ -466,9 +471,21 @@ class Survey:
                     f"{option} names no workload: correct the name, or remove the option",
                     input=option,
                 )
+        yield from self._unused_images()
         rules = [r for r in self._acceptance.rules if ("accept", r.value) not in self._used]
         notices = [notice for entry in entries for notice in entry.notices]
         yield from Acceptance(tuple(rules)).unused(notices, self._warnings)
+
+    def _unused_images(self) -> Iterator[Notice]:
+        """Yield a gap for each image that no application has used."""
+        reports = [entry.report.judgement for entry in self._entries.values() if entry.report]
+        unused = [
+            {notice.id: notice for notice in report.warnings if notice.code == "image-unused"}
+            for report in reports
+        ]
+        for key, notice in unused[0].items() if unused else ():
+            if all(key in others for others in unused):
+                yield notice.in_case("")
 
 
 def _tree_of(folder: Path) -> tuple[Tree, Path]:

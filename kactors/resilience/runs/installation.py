@@ -150,7 +150,8 @@ class Installation:
             (name_of(job.manifest), _first_job(self._as_simulated(job)))
             for job in self.release.jobs
             if job.kind == "CronJob" and self.is_simulated(job)
-            if not job.manifest["spec"].get("suspend")
+            for spec in [job.manifest["spec"]]
+            if not (spec.get("suspend") or spec["jobTemplate"]["spec"].get("suspend"))
         ]
 
     def as_simulated(self, obj: Object) -> Object:

@@ -71,6 +71,7 @@ class Trial:
         cut_off: a sentence for each run that was under way when the trial was ended.
         failures: each reason for which Helm has failed, with its event.
         names: those that the cluster has given to pods, PVCs, nodes and the like.
+        images: those that the pods of the installation have named, also an operator's.
         is_complete: whether all events that were asked for were run.
     """
 
@@ -86,6 +87,7 @@ class Trial:
     cut_off: list[Notice] = attrs.field(factory=list)
     failures: list[tuple[str, Failure]] = attrs.field(factory=list)
     names: set[str] = attrs.field(factory=set)
+    images: set[str] = attrs.field(factory=set)
     is_complete: bool = False
 
     @property
@@ -236,6 +238,7 @@ def _test_release(environment: RunEnvironment, trial: Trial, run: _Run) -> None:
     placement = _placement(environment, trial)
     trial.warnings += _unfinished_cron_jobs(environment, installation)
     trial.names.update(_names_in(environment))
+    trial.images.update(environment.known.images)
     planned = events_for(installation, placement, refused)
     run(environment, installation, [e for e in planned if e.kind in trial.kinds and placement])
 
@@ -457,7 +460,8 @@ def _observe(
         spare_nodes(environment, event.hosts)
         if event.prelude and not _has_upgraded(environment, installation, event):
             text = (
-                "the rollback was not tested, as the upgrade has failed: correct the upgrade first"
+                "the rollback was not tested, as the upgrade has failed: correct what the event "
+                "helm-upgrade finds"
             )
             warning = Notice("upgrade-not-tested", text, reason="rollback")
             results.append(_Observed({}, (warning,)))

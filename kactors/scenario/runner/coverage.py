@@ -1,6 +1,6 @@
 """Finds out what a run has tested, and describes each part of its scenario that it has not."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
 from typing import Final
 
@@ -33,6 +33,7 @@ from kactors.scenario.scenario import POD
 from kactors.scenario.script.steps import Apply, ScriptStep
 from kactors.scenario.why.fault_periods import fault_text
 lazy from kactors.faults.pod_network import PodNetworkFault
+lazy from kactors.images import Images
 
 Untested = Iterator[tuple[str, Notice]]
 """Parts that were not tested: a key that is equal for all seeds, and a gap or a warning."""
@@ -424,17 +425,24 @@ def _untested_routes(environment: RunEnvironment) -> Untested:
 
 
 def _unused_images(environment: RunEnvironment) -> Untested:
-    if not environment.images.are_given:
-        return
-    images, simulated = environment.images.given, environment.images.simulated
-    used = [images.find(name) for name in environment.known.images]
+    images = environment.images
+    if images.are_given:
+        for gap in unused_images(images.given, environment.known.images, images.simulated):
+            yield f"image {gap.fields['image']}", gap
+
+
+def unused_images(
+    images: Images, references: Iterable[str], simulated: Collection[str]
+) -> Iterator[Notice]:
+    """Yield a gap for each image that none of the references of containers leads to."""
+    used = [images.find(reference) for reference in references]
     for image in images:
         if any(image is other for other in used):
             continue
         name = image.names[0] if image.names else "without a name"
         text = f"the image `{name}` was given, but no pod used it"
         last_part = name.rpartition("/")[2].partition(":")[0]
-        similar = [other for other in simulated if last_part in other] or simulated
+        similar = [other for other in simulated if last_part in other] or [*simulated]
         if similar:
             shown = ", ".join(f"`{other}`" for other in similar[:_NAMED_MAX])
             text += (
@@ -443,7 +451,7 @@ def _unused_images(environment: RunEnvironment) -> Untested:
             )
         else:
             text += "; name it in a pod's manifest, or leave it out of --images"
-        yield f"image {name}", Notice("image-unused", text, image=name)
+        yield Notice("image-unused", text, image=name)
 
 
 def _limits_of_objects(environment: RunEnvironment) -> Iterator[Notice]:

@@ -35,7 +35,8 @@ _GUESSED_HOOKS: Final[dict[str, Callable[[Object], object]]] = {
 def ignored_input(environment: RunEnvironment) -> Iterator[Notice]:
     """Yield a notice for each ignored setting or field that could change the result."""
     yield from _undeclared_probed_ports(environment)
-    yield from _unsafe_sysctls(environment)
+    for _, title, pod in _pod_templates(environment):
+        yield from unsafe_sysctls(title, pod, environment.scenario.topology.minor)
     yield from _idle_settings(environment.scenario.topology)
     yield from _guessed_hooks(environment)
     yield from _missed_nodes(environment)
@@ -130,9 +131,8 @@ def _is_configured(environment: RunEnvironment, namespace: str, pod: Object, por
     return any(map(number.search, texts_in(settings)))
 
 
-def _unsafe_sysctls(environment: RunEnvironment) -> Iterator[Notice]:
-    """Yield a gap for each sysctl that a real kubelet refuses by default."""
-    minor = environment.scenario.topology.minor
+def unsafe_sysctls(title: str, pod: Object, minor: int) -> Iterator[Notice]:
+    """Yield a gap for each sysctl of a pod that a real kubelet refuses by default."""
     safe = {name for name, since in SAFE_SYSCTLS.items() if since <= minor}
     return (
         Notice(
@@ -143,7 +143,6 @@ def _unsafe_sysctls(environment: RunEnvironment) -> Iterator[Notice]:
             workload=title,
             sysctl=sysctl["name"],
         )
-        for _, title, pod in _pod_templates(environment)
         for sysctl in field(pod, "spec", "securityContext", "sysctls") or ()
         if sysctl["name"].replace("/", ".") not in safe
     )

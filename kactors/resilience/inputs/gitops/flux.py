@@ -36,6 +36,11 @@ _HARMLESS: Final = (
     "|cleanupOnFail|createNamespace|install.crds|reconcileStrategy|verify|apiVersion|optional"
     "|chart.metadata"
 )
+_MISSING_KEY: Final = "missing; add it, or correct valuesKey"
+_ENCRYPTED_KEY: Final = (
+    "encrypted; move those that are no secrets into its `values`, and give each other one a "
+    "targetPath"
+)
 _RELEASE_NAME_MAX: Final = 53
 #: Stands for the first twelve digits of a digest or a commit.
 _REVISION: Final = "0123456789ab"
@@ -249,12 +254,9 @@ class Flux(FluxReferences):
                     f"{listed(data) or 'no keys'}: correct valuesKey, or set optional"
                 )
             if data is not None and (text is None or is_encrypted(text)):
-                state = "missing" if text is None else "encrypted"
-                case = "assumed" if target or (text is None and is_optional) else ""
-                message = (
-                    f"{release} takes values from {subject}, which is {state}; move those that "
-                    "are no secrets into its `values`, and give each other one a targetPath"
-                )
+                state = _MISSING_KEY if text is None else _ENCRYPTED_KEY
+                case = "assumed" if (is_optional if text is None else target) else ""
+                message = f"{release} takes values from {subject}, which is {state}"
                 source = f"{reference.text('name')}/{key}"
                 self.space.warnings.append(
                     Notice("values-not-read", message, case=case, object=release, source=source)
