@@ -409,6 +409,12 @@ def test_a_cron_job_runs_once_and_passes(spec):
     assert (judgement.exit_status, judgement.warnings) == (0, ())
 
 
+def test_a_pod_may_select_a_label_that_no_kubelet_can_set():
+    selector = {"node-role.kubernetes.io/worker": ""}
+    objects = web(lambda release: release.spec["template"]["spec"].update(nodeSelector=selector))
+    assert Check(events=("rollout",)).run(objects).judgement.exit_status == 0
+
+
 @small_cluster()
 @pytest.mark.reports("job-not-finished")
 def test_a_cron_job_whose_pod_fails_is_a_gap():

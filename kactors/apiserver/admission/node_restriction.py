@@ -357,10 +357,11 @@ def _name_in(request: AdmissionRequest) -> str:
 
 def _forbidden_labels(new: dict[str, str], old: dict[str, str]) -> list[str]:
     changed = [key for key in {**old, **new} if old.get(key) != new.get(key)]
-    return sorted(key for key in changed if _is_forbidden_label(key))
+    return sorted(key for key in changed if is_forbidden_label(key))
 
 
-def _is_forbidden_label(key: str) -> bool:
+def is_forbidden_label(key: str) -> bool:
+    """Return whether a kubelet may not set a label on its node, such as a role."""
     owner = key.rpartition("/")[0]
     if _is_within_domain(owner, _RESTRICTED):
         return True

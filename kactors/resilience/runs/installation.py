@@ -131,8 +131,13 @@ class Installation:
         )
         return Scenario(
             name="release",
-            topology=self.cluster.topology,
-            workload=(*node_local_dns_manifests(), *storage_for(objects), *objects),
+            topology=self.cluster.as_registered,
+            workload=(
+                *self.cluster.labelled_nodes(),
+                *node_local_dns_manifests(),
+                *storage_for(objects),
+                *objects,
+            ),
             # Pods without a readiness probe are ready before they listen. Time 0 waits for them,
             # which a scenario can only do after a setup; the Namespace changes nothing.
             setup=(core_object("Namespace", "default"), *webhooks),

@@ -10,9 +10,10 @@ import attrs
 
 from kactors.api.dumps.dump import Dump
 from kactors.api.meta import labels_of, name_of, namespace_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, core_object, field
 from kactors.api.placement import RequiredNodeAffinity, find_untolerated
 from kactors.api.pods import Amounts, amounts_of, is_terminal, total_requests
+from kactors.apiserver.admission.node_restriction import is_forbidden_label
 from kactors.cluster.topology import NodePool, Topology
 from kactors.console.plain_text import counted
 from kactors.resilience.inputs.release import HOSTNAME, REQUIRED, ZONE, Release, Workload
@@ -84,6 +85,23 @@ class Cluster:
             for name, (number, pool) in zip(topology.node_names, topology.each_node(), strict=True)
             for zone in [{ZONE: topology.zone(number)} if pool.default_labels else {}]
         ]
+
+    @property
+    def as_registered(self) -> Topology:
+        """The topology without the labels that only an administrator may set, such as roles."""
+        pools = (
+            attrs.evolve(pool, labels={k: v for k, v in pool.labels if not is_forbidden_label(k)})
+            for pool in self.topology.pools
+        )
+        return attrs.evolve(self.topology, pools=tuple(pools))
+
+    def labelled_nodes(self) -> Iterator[Object]:
+        """Yield the manifests that add the labels which `as_registered` lacks."""
+        for node in self.nodes:
+            if labels := {k: v for k, v in node.labels.items() if is_forbidden_label(k)}:
+                obj = core_object("Node", node.name)
+                obj["metadata"]["labels"] = labels
+                yield obj
 
     def nodes_for(self, workload: Workload) -> list[Node]:
         """Return the nodes on which the pods of a workload may run."""
