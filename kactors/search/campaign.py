@@ -1,7 +1,7 @@
 """The combined results of many runs of any subject: failures by cause, faults, probes, sums."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import Any, Final
 
@@ -19,11 +19,13 @@ from kactors.evidence.verdict import (
     judge,
 )
 from kactors.faults.injector import Counts
+from kactors.faults.names import name_of
 from kactors.interpreter import classes
 from kactors.runtime.probes import is_rare
 from kactors.search.run_summary import RUNS_MIN, Run
 from kactors.search.subject import plus
 from kactors.system.signals import uninterrupted
+lazy from kactors.faults.text import FAULTS
 
 #: The number of a failure's seeds that a terminal shows.
 _SEEDS_SHOWN: Final = 20
@@ -245,6 +247,22 @@ class Campaign:
     def faults_without_effect(self) -> list[str]:
         """The kinds of faults that were planned, and had no effect in any run."""
         return [kind for kind, counts in self.faults.items() if counts.armed and not counts.felt]
+
+    def named_without_effect(self, names: Collection[str]) -> list[Notice]:
+        """Return a gap for each class of faults in ``--fault`` that had no effect in any run."""
+        if self.new_failures or not (names and self.runs and self.complete):
+            return []
+        effective = {kind for kind, counts in self.faults.items() if counts.felt}
+        return [
+            Notice(
+                "fault-without-effect",
+                f"the fault {name_of(kind)} never had an effect, so it was not tested: make more "
+                "or longer runs, or leave it out of --fault",
+                fault=kind.__name__,
+            )
+            for kind in FAULTS
+            if {name_of(kind), kind.__name__} & {*names} and kind.__name__ not in effective
+        ]
 
     @property
     def runs(self) -> int:

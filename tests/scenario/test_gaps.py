@@ -256,3 +256,14 @@ def test_a_step_that_no_seed_of_a_hunt_has_carried_out_is_a_gap():
     result = result_of("--seeds=0:2", "-j1", command="hunt", **STUCK_DRAIN | {"faults": STORM})
 
     assert result == (3, ["gap step-unfinished"])
+
+
+@pytest.mark.parametrize(
+    ("names", "expected"),
+    [
+        pytest.param("bounce", (0, []), marks=pytest.mark.nightly),
+        ("bounce,bit-rot", (3, ["gap fault-without-effect"])),
+    ],
+)
+def test_each_kind_that_a_hunt_is_asked_for_needs_an_effect(names, expected):
+    assert result_of("--runs=4", "-j1", f"--fault={names}", command="hunt") == expected

@@ -69,7 +69,9 @@ def hunt_subject(
             text = source.explain(failed.schedule, failed.outcome).text
         text += f"\nAgain: {command}" if command else ""
     text += failures_text(campaign)
-    judgement = runner.judge(campaign, untested_faults(campaign))
+    untested = (*untested_faults(campaign), *campaign.named_without_effect(search.faults))
+    # The gap of a named kind replaces its warning.
+    judgement = runner.judge(campaign, list({one.id: one for one in untested}.values()))
     body = campaign.as_json(runner.wall_s)
     search.write(campaign, body, verdict_text(judgement, text), judgement)
     return judgement.exit_status

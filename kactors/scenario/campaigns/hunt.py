@@ -121,7 +121,7 @@ class ScenarioHunt:
         campaign.complete = runner.complete
         for name in names if campaign.runs else ():
             campaign.coverage.setdefault(name, Coverage(runs=0))
-        return campaign, runner.judge(campaign)
+        return campaign, runner.judge(campaign, campaign.named_without_effect(self.faults))
 
     def _add(self, paths: dict[str, Path], run: Run) -> None:
         self._campaign.add(run)
