@@ -11,6 +11,7 @@ ROWS = {
     "election-timeout-uncertain/stated": "warning",
     "etcd-violation": "finding",
     "fault-impossible": "gap",
+    "fault-without-effect/unused": "warning",
     "history-note": "gap",
     "history-note/harmless": "warning",
     "history-partly-checked": "warning",

@@ -233,6 +233,7 @@ class Clients(Actor):
                 client.name = self._new_name()
             return False
         self._record_event(process, "ok", name, answer)
+        self._cluster.count_success()
         if name != "read":
             self.last_acknowledger = client.node
         return True

@@ -51,6 +51,8 @@ class Cluster:
         over: whether the run has ended.
         injector: counts the faults, once they have begun.
         between_nodes: the number of messages between nodes.
+        have_talked: whether a node has sent a message to another one.
+        served_ns: the true times at which operations of clients have succeeded.
         real_time: whether the tracer is unavailable, so that programs have the machine's clocks.
     """
 
@@ -64,6 +66,8 @@ class Cluster:
         self.over = False
         self.injector: Injector | None = None
         self.between_nodes = 0
+        self.have_talked = False
+        self.served_ns: list[int] = []
         self._senders: deque[str] = deque(maxlen=_RECENT * len(self.nodes))
         self.real_time = bool(why_no_tracer())
         self._settings = settings
@@ -115,7 +119,12 @@ class Cluster:
         """Count a message of a node."""
         if target in self.nodes:
             self.between_nodes += 1
+            self.have_talked |= source != target
             self._senders.append(source)
+
+    def count_success(self) -> None:
+        """Record that an operation of a client has succeeded."""
+        self.served_ns.append(self.world.simulation.kernel.now_ns)
 
     def has_broken_disk(self, name: str) -> bool:
         """Return whether a fault has made a node's disk fail, or has damaged its data."""

@@ -21,7 +21,7 @@ from kactors.console.redaction.documents import redact_data, redact_document
 from kactors.console.redaction.known import redact
 from kactors.console.safe_output import NewFile, replace_files, reports_unwritten
 from kactors.evidence.notice import Notice, without_details
-from kactors.evidence.verdict import Coverage, Evidence
+from kactors.evidence.verdict import Coverage, Evidence, fault_took_effect
 from kactors.faults import FaultPlan, to_yaml
 from kactors.runtime.random import stream
 from kactors.search import Subject, items_of
@@ -35,7 +35,12 @@ from kactors.testing.evidence import (
 from kactors.testing.maelstrom.cluster import Cluster
 from kactors.testing.maelstrom.messages import json_text
 from kactors.testing.maelstrom.process import end_of
-from kactors.testing.maelstrom.untested import ran_in_real_time, untested_faults
+from kactors.testing.maelstrom.untested import (
+    links_not_needed,
+    on_unused_links,
+    ran_in_real_time,
+    untested_faults,
+)
 from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory
 lazy from kactors.faults.injector import Counts
@@ -80,6 +85,7 @@ class MaelstromOutcome(AcceptingOutcome):
         faults: the numbers of planned, started and effective faults by kind.
         limits: the limits of the simulation and of the checker that the test has met.
         untested: a gap for each fault that the user has asked for, and that had no effect.
+        on_unused_links: the classes of faults that were tested without affecting a message.
         signatures, undecided: as in `Finding`.
         is_complete: whether the run has reached its end, so that its history was checked.
         unwritten: why its files could not be written; empty if they were.
@@ -95,6 +101,7 @@ class MaelstromOutcome(AcceptingOutcome):
     faults: dict[str, Counts] = attrs.field(factory=dict)
     limits: tuple[Notice, ...] = ()
     untested: dict[str, Notice] = attrs.field(factory=dict)
+    on_unused_links: tuple[str, ...] = ()
     signatures: dict[str, str] = attrs.field(factory=dict)
     undecided: int = 0
     is_complete: bool = True
@@ -110,6 +117,7 @@ class MaelstromOutcome(AcceptingOutcome):
         """The parts that the run has tested."""
         started = sum(counts.fired for counts in self.faults.values())
         real_time = [ran_in_real_time(self.plan)] if self.real_time else []
+        unused = [*map(links_not_needed, self.on_unused_links)]
         if self.requests:
             idle = "no request was answered: check that the nodes reply, and set 'in_reply_to'"
         else:
@@ -119,7 +127,7 @@ class MaelstromOutcome(AcceptingOutcome):
             faults_started=started,
             random_faults=self.settings.plan is None,
             untested=self.untested,
-            limits=(*self.limits, *real_time, *history_limits(self.accepted_findings)),
+            limits=(*self.limits, *real_time, *unused, *history_limits(self.accepted_findings)),
             ended_early=bool(self.new_findings),
             evidence=(
                 Evidence(
@@ -131,6 +139,7 @@ class MaelstromOutcome(AcceptingOutcome):
                 ),
                 Evidence("operation-acknowledged", idle, self.answered > 0),
                 history_decided(self.undecided),
+                *([fault_took_effect(observed=True)] if unused else []),
             ),
         )
 
@@ -281,6 +290,7 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         cluster.run()
         faults = {} if cluster.injector is None else cluster.injector.counts()
         untested = untested_faults(cluster, settings)
+        needless = tuple(dict.fromkeys(fault.kind for fault in on_unused_links(cluster)))
     finally:
         cluster.close()
     events = tuple(cluster.clients.history)
@@ -318,6 +328,7 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         faults=faults,
         limits=(*cluster.world.simulation.limits_met, *_unread_nodes(cluster)),
         untested=untested,
+        on_unused_links=needless,
         signatures=signatures,
         undecided=finding.undecided,
         is_complete=not cluster.ended_early,

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from math import inf
 from typing import Final
 
 from kactors.evidence.notice import Notice
 from kactors.faults import Bounce, ClockDrift, ClockJump, Crash
 from kactors.faults.disk import DiskFault, LoseDisk
+from kactors.faults.network_fault import NetworkFault
 from kactors.faults.reasons import why_missed, worth_a_warning
 from kactors.testing.evidence import named_without_effect
 from kactors.testing.maelstrom.nemesis import draw_strikes
@@ -25,11 +27,41 @@ def untested_faults(cluster: Cluster, settings: Settings) -> dict[str, Notice]:
     if cluster.injector is None or cluster.ended_early:
         return {}
     entries = worth_a_warning(cluster.injector.without_effect(), cluster.injector.plan.faults)
-    reasons = {entry.fault: why_missed(entry, cluster.world.hosts) for entry in entries}
+    needless = on_unused_links(cluster)
+    reasons = {
+        entry.fault: why_missed(entry, cluster.world.hosts)
+        for entry in entries
+        if entry.fault not in needless
+    }
     if settings.plan is None:
         return _of_names(settings, reasons)
     case = "drawn" if settings.nemesis else ""  # the replay of random faults has them as its plan
     return {key: gap.in_case(case) for key, gap in _of_plan(settings.plan, reasons).items()}
+
+
+def on_unused_links(cluster: Cluster) -> list[Fault]:
+    """Return the faults of links during which nodes that never talk have served their clients.
+
+    These affect no message, but they are tested: the nodes have shown that they need no links.
+    """
+    if cluster.injector is None or cluster.have_talked:
+        return []
+    faults = []
+    for span in cluster.injector.spans():
+        if not span.felt and isinstance(span.fault, NetworkFault):
+            end_ns = inf if span.ended_ns is None else span.ended_ns
+            if any(span.began_ns <= time_ns < end_ns for time_ns in cluster.served_ns):
+                faults.append(span.planned or span.fault)
+    return faults
+
+
+def links_not_needed(kind: str) -> Notice:
+    """Return the warning about a class of faults in `on_unused_links`."""
+    text = (
+        f"the nodes sent each other nothing, so {kind} affected no message; "
+        "they served their clients while it lasted"
+    )
+    return Notice("fault-without-effect", text, case="unused", fault=kind)
 
 
 def _of_names(settings: Settings, missed: dict[Fault, str]) -> dict[str, Notice]:
@@ -47,19 +79,22 @@ def _of_names(settings: Settings, missed: dict[Fault, str]) -> dict[str, Notice]
 
 
 def _of_plan(plan: FaultPlan, missed: dict[Fault, str]) -> dict[str, Notice]:
-    """Return the gaps of ``--fault-plan``, whose faults of one class and period count as one."""
+    """Return the gaps of ``--fault-plan``, in which a fault of several links counts as one."""
     # A ring, or the loss of packets on all links, is a fault for each link, of which some are idle.
-    tested = {_class_and_period(fault) for fault in plan if fault not in missed}
+    tested = {_group_of(fault) for fault in plan if fault not in missed}
     gaps: dict[str, Notice] = {}
     for fault, reason in missed.items():
-        if (key := _class_and_period(fault)) not in tested:
+        if (key := _group_of(fault)) not in tested:
             text = f"the fault {fault!r} {reason}"
             gaps.setdefault(key, Notice("fault-without-effect", text, fault=fault.kind))
     return gaps
 
 
-def _class_and_period(fault: Fault) -> str:
-    return f"{fault.kind} {fault.start!r} {fault.end!r}"
+def _group_of(fault: Fault) -> str:
+    """Return a key that is the same for the faults of links with one class and period."""
+    if isinstance(fault, NetworkFault):
+        return f"{fault.kind} {fault.start!r} {fault.end!r}"
+    return repr(fault)
 
 
 def ran_in_real_time(plan: FaultPlan) -> Notice:

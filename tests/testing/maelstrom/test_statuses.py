@@ -24,6 +24,7 @@ GOSSIPS = """
 if kind == 'echo' and name == 'n0': send('n1', {'type': 'news'})
 if kind == 'news': answer = None
 """
+GREETS = GOSSIPS.replace("'echo'", "'init'")
 
 
 @pytest.fixture(autouse=True)
@@ -81,10 +82,26 @@ def test_a_node_without_a_final_read_is_a_gap_unless_it_may_be_down(mishap, opti
 
 
 @pytest.mark.parametrize(
-    ("code", "verdict"), [("", (3, ["fault-without-effect:Partition"])), (GOSSIPS, (0, []))]
+    ("code", "verdict"), [(GREETS, (3, ["fault-without-effect:Partition"])), (GOSSIPS, (0, []))]
 )
 def test_each_named_fault_needs_an_effect(code, verdict):
     assert verdict_of("-w echo --node-count 2 --fault partition,pause", code) == verdict
+
+
+@pytest.mark.reports("fault-without-effect/unused")
+def test_nodes_that_never_talk_pass_a_partition():
+    verdict = verdict_of("-w echo --node-count 2 --fault partition")
+
+    assert verdict == (0, ["fault-without-effect:Partition"])
+
+
+def test_a_fault_without_a_request_is_a_gap_even_if_the_nodes_never_talk():
+    loss = Loss("n0", "n1", 1.0, start=At(0), end=For(0.001))
+    Path("plan.yaml").write_text(to_yaml(FaultPlan((KILL, loss))))
+
+    verdict = verdict_of("-w echo --node-count 2 --fault-plan plan.yaml")
+
+    assert verdict == (3, ["fault-without-effect:Loss"])
 
 
 @pytest.mark.parametrize(
@@ -103,9 +120,9 @@ def test_each_fault_of_a_plan_needs_an_effect_on_one_of_its_links(faults, verdic
 
 def test_the_replay_of_a_fixed_failure_passes_although_a_drawn_fault_has_no_effect():
     wrong = "import os\nif kind == 'echo' and 'FIXED' not in os.environ: answer['echo'] = 'x'"
-    file = json.loads(invoke("-w echo --node-count 2 --fault partition,pause", wrong).stdout)[
-        "file"
-    ]
+    file = json.loads(
+        invoke("-w echo --node-count 2 --fault partition,pause", GREETS + wrong).stdout
+    )["file"]
 
     assert CliRunner().invoke(main, ["replay", file]).exit_code == 1
     assert CliRunner().invoke(main, ["replay", file], env={"FIXED": "1"}).exit_code == 0
