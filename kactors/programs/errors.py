@@ -65,6 +65,19 @@ def report_refusal(reason: str) -> None:
         current.thread.process.on_refusal(reason)
 
 
+def is_refusal(error: BaseException | None) -> bool:
+    """Return whether an error is a `NotSimulated`, or was raised because of one."""
+    seen: set[int] = set()
+    while error is not None and id(error) not in seen:
+        if isinstance(error, NotSimulated):
+            return True
+        if isinstance(error, BaseExceptionGroup):
+            return all(map(is_refusal, error.exceptions))
+        seen.add(id(error))
+        error = error.__cause__ or error.__context__
+    return False
+
+
 def refusal_warning(name: str, reason: str) -> Notice:
     """Return the warning about a refusal that a program may catch."""
     text = f"A call was refused that works on a real machine: {reason}."

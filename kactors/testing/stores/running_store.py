@@ -13,6 +13,7 @@ from kactors.faults import Delay, StalledDisk
 from kactors.faults.injector import FiredFault, Injector
 from kactors.faults.plan import FaultPlan
 from kactors.faults.vocabulary import add_roles, damaged_hosts
+from kactors.programs.errors import NotSimulated, is_refusal
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.probes import Probes
 from kactors.runtime.sim.unhandled import DEADLOCK, Unhandled
@@ -128,18 +129,22 @@ class RunningStore:
             world.run_until(is_over, timeout=(steady.deadline_ns - clients.now_ns()) / NANOSECONDS)
 
     def exits(self) -> Iterator[MemberExit]:
-        """Yield the exits with an error since the store began to work, of undamaged members."""
+        """Yield the exits with an error since the store began to work, of undamaged members.
+
+        A member that has died of a call which cannot be simulated is a gap of `limits` instead.
+        """
         removed = {step.member for step in self._schedule.steps if step.operation == "remove"}
         for name, program in self.programs.items():
             member = program.host.name
             for ending in program.exits[self.early_exits[name] :]:
-                if ending.status and member not in self.damaged:
+                if ending.status and member not in self.damaged and not is_refusal(ending.error):
                     yield MemberExit(name, ending, was_removed=member in removed)
 
     def survived_errors(self) -> Iterator[Violation]:
         """Yield the failed assertions, unhandled errors and deadlocks of programs in Python."""
         for error in self.world.simulation.unhandled.findings():
-            if not self._is_excused(error):
+            is_refused = error.fields.get("exception") == NotSimulated.__name__  # a gap
+            if not (is_refused or self._is_excused(error)):
                 kind = "assertion" if error.is_assertion else "error"
                 yield Violation(kind, error.kind, error.notice)
 

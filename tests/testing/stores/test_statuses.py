@@ -83,6 +83,11 @@ def verdict_of(*options, mishap="pass", settings=""):
             "threading.Thread(target=lambda: {}[1]).start()", "", 1, {"unhandled-error": "finding"},
             marks=pytest.mark.filterwarnings("ignore:Exception in thread"),
         ),
+        ("os.fork()", "", 3, {"not-simulated": "gap"}),
+        pytest.param(
+            "threading.Thread(target=os.fork).start()", "", 3, {"not-simulated": "gap"},
+            marks=[pytest.mark.filterwarnings("ignore:Exception in thread"), pytest.mark.nightly],
+        ),
         pytest.param(
             RAISES, "may_exit=False", 1, {"member-exited": "finding"},
             marks=pytest.mark.reports("member-exited"),
