@@ -92,6 +92,7 @@ ORDINARY = [
     "connect(password=password, token=load(name))",
     "needs the key password of Secret db; secret: db-login; token=17",
     "password authentication failed; ERR AUTH failed",
+    "--accept goal-violated:reset-password:Deployment/app2go",
     "passed=3 bypass=never digest 9f86d081884c7d659a2feaa0c55ad015",
 ]
 
@@ -198,7 +199,14 @@ def test_the_name_of_a_host_stays_whichever_program_starts_first(order: tuple[st
 
 @pytest.mark.parametrize(
     ("start", "unit"),
-    [("key ", ".-"), ("password=", "."), ("password=", "\\"), ("cookie", " "), ("a%", "25")],
+    [
+        ("key ", ".-"),
+        ("password=", "."),
+        ("password=", "\\"),
+        ("cookie", " "),
+        ("a%", "25"),
+        ("chpasswd ", "k:v,"),
+    ],
 )
 def test_a_long_line_is_searched_in_linear_time(start: str, unit: str) -> None:
     """At this length, a quadratic search takes minutes."""

@@ -152,12 +152,18 @@ _RULES: Final = (
         rf"{_GAP}{_OPERAND}{_GAP}{_VALUE}",
     ),
     _Rule("etcdctl", rf"\betcdctl{_ARGUMENTS}add{_GAP}(?:{_QUOTE})?[\w.@-]+:{_BARE}"),
-    _Rule("chpasswd", rf"\w:{_BARE}(?:{_QUOTE})?[ \t]*\|[ \t]*(?:sudo )?chpasswd"),
+    _Rule(
+        "chpasswd",  # Only the start of a word or a line is tried, which keeps the search linear.
+        rf"(?:(?<![^\s\"'])|(?<=\\n))[^\s\"':\\]++:{_BARE}"
+        rf"(?:{_QUOTE})?[ \t]*\|[ \t]*(?:sudo )?chpasswd",
+    ),
     _Rule(
         "alias",  # MinIO's client
         rf"\bmc{_ARGUMENTS}alias{_GAP}(?:{_QUOTE})?set(?:{_GAP}{_OPERAND}){{3}}{_GAP}{_VALUE}",
     ),
-    _Rule("password", rf"(?i:\bpassword)(?::|[ \t]+){_BARE}", is_certain=False),
+    _Rule("password", rf"(?i:\bpassword)[ \t]+{_BARE}", is_certain=False),
+    # After an earlier colon, the word is a part of a notice's id, which users have to copy.
+    _Rule("password:", rf"(?<![\w:./-])[\w./-]*?(?i:\bpassword):{_BARE}", is_certain=False),
     # Logins, as logs and error messages quote them.
     _Rule(
         "authorization",
