@@ -73,8 +73,8 @@ def test_the_kinds_of_an_older_release_are_applied_in_it(deploy, version, kind, 
     old, new = (Installation("./a", [str(deploy)], kubernetes=one) for one in ("1.21", "1.25"))
 
     assert kind in [obj["kind"] for obj in old.objects]
-    ending = f"know their kinds: {kind} db-admins; check that the operator needs none of them"
-    assert any(text.endswith(ending) for text in new.left_out)
+    ending = f"know their kinds: {kind} db-admins; correct the apiVersion and kind"
+    assert any(ending in text for text in new.left_out)
 
 
 def write(folder, files):

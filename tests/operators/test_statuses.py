@@ -6,8 +6,10 @@ from pathlib import Path
 import pytest
 
 from kactors.operators.inputs.installation import Installation
+from tests.operators.conftest import OPERATOR
 from tests.operators.test_evidence import judgement_after
 from tests.operators.test_operators import perturbed
+from tests.operators.test_provisions import WEBHOOK
 
 ONE_RUN = ("--fault=crash", "--workload=db-create", "--runs=1")
 
@@ -67,6 +69,9 @@ def ids_of(result, kind):
 )
 def test_an_operator_passes_only_with_its_own_rights(deploy, rights, status, notice):
     (deploy / "rights.json").write_text(json.dumps(rights))
+    file = deploy / "operator.yaml"  # Kubebuilder does not declare the port of its probes.
+    probe = "livenessProbe: {httpGet: {port: 8081}}"
+    file.write_text(file.read_text().replace("env:", f"{probe}\n        env:"))
 
     done, result = perturbed("", "--deployment=deploy/operator.yaml", *ONE_RUN)
 
@@ -104,6 +109,11 @@ def test_a_misspelt_workload_beside_a_right_one_is_a_gap_even_within_a_limit():
             3,
             "objects-left-out:not-applied:ConfigMap-A",
         ),
+        (
+            "{apiVersion: example.com/v1, kind: Databse, metadata: {name: a}}",
+            3,
+            "objects-left-out:not-applied:Databse-a",
+        ),
     ],
 )
 def test_a_broken_manifest_is_a_gap_and_another_file_a_warning(deploy, text, status, notice):
@@ -112,6 +122,25 @@ def test_a_broken_manifest_is_a_gap_and_another_file_a_warning(deploy, text, sta
     left_out = Installation("./manager", [str(deploy)]).left_out
 
     assert notice in [one.id for one in left_out]
+    assert judgement_after(warnings=left_out).exit_status == status
+
+
+@pytest.mark.parametrize(("selected", "status"), [("operator", 0), ("other", 0), ("opertor", 3)])
+def test_a_webhook_whose_service_selects_no_workload_is_a_gap(deploy, selected, status):
+    service = {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": "absent"},
+        "spec": {"selector": {"app": selected}, "ports": [{"port": 443}]},
+    }
+    other = OPERATOR.partition("---")[0].replace("operator", "other")
+    webhook = WEBHOOK.replace("default", "system")
+    rights = binding("cluster-admin", account("operator"))
+    parts = (json.dumps(service), other, webhook, json.dumps(rights))
+    (deploy / "more.yaml").write_text("\n---\n".join(parts))
+
+    left_out = Installation("./manager", ["deploy"], "deploy/operator.yaml").left_out
+
     assert judgement_after(warnings=left_out).exit_status == status
 
 

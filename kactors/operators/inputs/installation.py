@@ -38,6 +38,7 @@ from kactors.operators.inputs.operator_pod import (
     pod_of,
     pod_spec,
     runs,
+    with_probed_ports,
 )
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of, texts_in
@@ -116,6 +117,7 @@ class Installation:
         own, workload = self._read_deployment(repository, deployment) if deployment else ((), None)
         if not command:
             workload = self._take_from_image(load_images(images), [workload] if workload else given)
+        workload = workload and with_probed_ports(workload)
         self.left_out += repository.left_out
         self.notes += repository.left_out
         replaced = set(map(identity_of, added))
@@ -206,17 +208,37 @@ class Installation:
                 self._unused["nothing here would serve them"].append(title)
             elif kind_of(obj) in _WITH_DATA and applied not in (None, obj):
                 self._unused["an earlier one has the same name"].append(title)
+        mistaken = {f"{kind_of(obj)} {name_of(obj)}" for obj in self._mistaken(manifests)}
         for reason, titles in self._unused.items():
             names = list(dict.fromkeys(titles))
             more = f" and {len(names) - _NAMED_MAX} more" if names[_NAMED_MAX:] else ""
             listed = ", ".join(names[:_NAMED_MAX]) + more
             if reason == _INVALID:
                 case, advice = "", "correct them, or leave them out of --samples"
+            elif wrong := ", ".join(name for name in names if name in mistaken):
+                what = "apiVersion and kind" if reason == _UNKNOWN_KINDS else "Service's selector"
+                case, advice = "", f"correct the {what} of {wrong}, or leave that out of --samples"
             else:
                 case, advice = "auxiliary", "check that the operator needs none of them"
             text = f"these manifests were not applied, because {reason}: {listed}; {advice}"
             fields = {"reason": "not-applied", "names": " ".join(sorted(names))}
             self.left_out.append(Notice("objects-left-out", text, case=case, **fields))
+
+    def _mistaken(self, manifests: Sequence[Object]) -> Iterator[Object]:
+        """Yield the manifests that would not work in a real cluster either.
+
+        These are unknown kinds of a known API group, and webhooks whose Service selects nothing.
+        """
+        groups = {group for group, _ in self.definitions} | {one.group for one in self._registry}
+        groups.add("extensions")  # Later releases have no kind left in it.
+        dead_ends = [one for one in _with_selectors(manifests) if not _selects_any(one, manifests)]
+        for obj in manifests:
+            is_known = self._built_in(obj) or self.definition_of(obj)
+            if kind_of(obj) in _WEBHOOKS:
+                if self._pod is not None and _calls_any(obj, dead_ends):
+                    yield obj
+            elif _api_group_of(obj) in groups and not is_known:
+                yield obj
 
     def _take_from_image(self, images: Images, manifests: Sequence[Object]) -> Object:
         """Take the command and the files from an image; return the Deployment that uses it."""
@@ -345,22 +367,12 @@ class Installation:
 
     def _without_unserved(self, installed: list[Object]) -> list[Object]:
         """Leave out the webhooks of other Deployments, which would refuse every request."""
-        unserved = [
-            {"name": name_of(obj), "namespace": namespace_of(obj)}
-            for obj in installed
-            if kind_of(obj) == "Service"
-            and field(obj, "spec", "selector")
-            and not self._selects_pod(obj)
-        ]
+        unserved = [obj for obj in _with_selectors(installed) if not self._selects_pod(obj)]
         kept = []
         for obj in first_of_each_name(*installed):
-            services = [
-                field(webhook, "clientConfig", "service") or {}
-                for webhook in obj.get("webhooks") or ()
-            ]
-            if any(other.items() <= service.items() for service in services for other in unserved):
+            if _calls_any(obj, unserved):
                 self.notes.append(
-                    f"{kind_of(obj)} {name_of(obj)} is left out: another Deployment serves it"
+                    f"{kind_of(obj)} {name_of(obj)} is left out: the operator does not serve it"
                 )
             else:
                 kept.append(obj)
@@ -450,6 +462,31 @@ class Installation:
         ]
         spec = {key: value for key, value in service["spec"].items() if key != "selector"}
         return {**service, "spec": {**spec, "ports": ports}}
+
+
+def _selects_any(service: Object, workloads: Sequence[Object]) -> bool:
+    """Return whether a Service selects the pods of one of some objects."""
+    selector = service["spec"]["selector"]
+    labels = (field(obj, "spec", "template", "metadata", "labels") for obj in workloads)
+    return any(isinstance(one, dict) and selector.items() <= one.items() for one in labels)
+
+
+def _with_selectors(manifests: Sequence[Object]) -> list[Object]:
+    """Return the Services that have a selector."""
+    services = (obj for obj in manifests if kind_of(obj) == "Service")
+    selecting = (service for service in services if field(service, "spec", "selector"))
+    return [service for service in selecting if isinstance(service["spec"]["selector"], dict)]
+
+
+def _calls_any(configuration: Object, services: Sequence[Object]) -> bool:
+    """Return whether an object has a webhook that calls one of some Services."""
+    webhooks = configuration.get("webhooks") or ()
+    called = [field(webhook, "clientConfig", "service") or {} for webhook in webhooks]
+    return any(
+        (one.get("namespace"), one.get("name")) == (namespace_of(service), name_of(service))
+        for one in called
+        for service in services
+    )
 
 
 def _api_group_of(obj: Object) -> str:

@@ -7,11 +7,12 @@ from pathlib import Path, PurePosixPath
 from typing import Final
 
 from kactors.api.meta import labels_of, name_of, namespace_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, field, replaced
 from kactors.cluster.builtin_manifests import cluster_role_binding
 from kactors.images import Image
 from kactors.images.names import invalid_reference, without_tag
 from kactors.images.paths import inside
+from kactors.node.runtime.addresses import ports_of
 from kactors.scenario.errors import InvalidScenario
 
 _PLACEMENT: Final = ("affinity", "nodeSelector", "runtimeClassName", "topologySpreadConstraints")
@@ -73,6 +74,21 @@ def _containers_of(workload: Object) -> list[Object]:
     """Return the containers of a Deployment, with the operator's before its proxies."""
     containers = workload["spec"]["template"]["spec"]["containers"]
     return sorted(containers, key=lambda container: "proxy" in container.get("name", ""))
+
+
+def with_probed_ports(workload: Object) -> Object:
+    """Return a Deployment whose operator declares the ports of its probes.
+
+    That container only stands for the program, so no verdict depends on its probes.
+    """
+    own, template = _containers_of(workload)[0], workload["spec"]["template"]
+    if not (ports := ports_of(own)):
+        return workload
+    containers = [
+        {**one, "ports": list(ports)} if one is own else one
+        for one in template["spec"]["containers"]
+    ]
+    return replaced(workload, containers, "spec", "template", "spec", "containers")
 
 
 def runs(workload: Object, executable: str) -> bool:
