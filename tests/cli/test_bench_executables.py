@@ -100,6 +100,18 @@ def test_the_page_has_plain_numbers_and_a_legend_only_for_what_it_draws(order):
     assert re.findall(r'<i class="(\w+)"', legend) == ["p50", "p99"]
 
 
+@pytest.mark.parametrize(("options", "status"), [((), 0), (("--fail-on-regression",), 3)])
+def test_a_check_against_a_baseline_without_cpu_times_is_a_gap(order, options, status):
+    compare(["same"], "--json=r.json")
+    file = Path("r.json")
+    file.write_text(file.read_text().replace("SchedulerCPUTimePerPod", "Unknown"))
+
+    result, text = compare(["same"], "--baseline=r.json", *options)
+
+    assert result.exit_code == status
+    assert "the baseline lacks the scheduler's own CPU time" in text
+
+
 def test_more_cpu_time_than_in_the_baseline_is_a_regression_at_the_same_rate(order, monkeypatch):
     compare(["old", "same"], "--json=r.json")
     monkeypatch.setitem(COSTS, "same", 2.0)

@@ -17,7 +17,7 @@ from kactors.bench.command.external import dump_of, live_targets
 from kactors.bench.command.options import NODES, PODS, UPSTREAM_FILTER, BenchOptions
 from kactors.bench.command.session import Session
 from kactors.bench.errors import BenchError, NoWorkload
-from kactors.bench.notices import named, needless, regression
+from kactors.bench.notices import distortion, named, needless, regression, unmeasured
 from kactors.console.safe_output import write_text
 from kactors.evidence.notice import Notice
 from kactors.evidence.verdict import Judgement
@@ -54,8 +54,6 @@ def measure_workloads(options: BenchOptions) -> Judgement | None:
         return None
     setup = _setup(chosen, options)
     earlier = {} if options.baseline is None else read_earlier(options.baseline, setup)
-    if earlier and options.profile:
-        options.display.say("warning: --profile slows down the run, which the comparison includes")
     if options.meter == LIVE:
         all_settings = [
             [Settings(target=target) for target in targets]
@@ -69,10 +67,16 @@ def measure_workloads(options: BenchOptions) -> Judgement | None:
         for result in _empty_rounds(workload, contenders):
             options.require_rounds(result.title, len(result.before(earlier, options.meter)))
             if earlier and result.scheduler and not result.before(earlier, CPU_PER_POD):
-                options.display.say(
-                    f"warning: the baseline lacks the own CPU time of {result.title}, so only the "
-                    "rate is compared, which mostly measures the control plane: record it again"
+                text = (
+                    "the baseline lacks the scheduler's own CPU time, so only the rate is "
+                    "compared, which mostly measures the control plane: record it again"
                 )
+                case = "" if options.fail_on_regression else "unasked"
+                session.warn([named(result.title, unmeasured("earlier-usage", text).in_case(case))])
+    if earlier and options.profile:
+        text = "--profile slows down the run, which the comparison includes: leave it out"
+        case = "" if options.fail_on_regression else "slight"
+        session.warn([distortion("profiling", text).in_case(case)])
 
     def keep(*, is_final: bool = False) -> None:
         """Write the results so far, replacing earlier files."""

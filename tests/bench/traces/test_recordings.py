@@ -8,9 +8,10 @@ import pytest
 
 from kactors.bench.traces.events import TraceError
 from kactors.bench.traces.readers import recording
+from kactors.bench.traces.readers.loading import load_trace
 from kactors.runtime.random import stream
 from kactors.system import decoding
-from tests.bench.traces.helpers import read, replayed
+from tests.bench.traces.helpers import NODE, read, replayed, written
 
 SPEC = {"containers": [{"name": "c", "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}]}
 
@@ -165,6 +166,15 @@ def test_simkube_workloads_are_scaled_and_recorded_lifetimes_are_kept(tmp_path):
     ]
     assert {facts[4:] for facts in pods} == {(1, 1, 0)}
     assert "the pods of a DaemonSet cannot be derived" in notes
+
+
+@pytest.mark.parametrize(("kind", "notice"), [("DaemonSet", "warning"), ("SparkJob", "gap")])
+def test_simkube_workloads_whose_pods_are_unknown_are_lost_load(tmp_path, kind, notice):
+    events = [{"ts": 100, "applied_objs": [deployment(1), workload(kind)]}]
+    file = written(tmp_path, msgpack.packb(SIMKUBE | {"events": events}), "trace")
+
+    with load_trace([file], nodes=[NODE]) as trace:
+        assert [note.kind for note in trace.notes if note.code == "record-skipped"] == [notice]
 
 
 def test_a_recorded_simkube_pod_has_the_template_of_its_time(tmp_path):

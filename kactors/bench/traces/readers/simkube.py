@@ -132,7 +132,11 @@ class SimKubeTrace:
                 "more room than in your cluster; to allow for these pods, subtract their "
                 "requests from the size of the nodes"
             )
-            self._skip(f"kind-{kind}", text)
+            if kind == "DaemonSet":  # Its pods are tied to their nodes, as in any recording.
+                self._skip(f"kind-{kind}", text)
+            else:
+                self._notes.rows.read += 1
+                self._notes.lose(f"kind-{kind}", text)
             return
         metadata = {**obj["metadata"], "labels": field(template, "metadata", "labels")}
         pod = replayed_pod({"metadata": metadata, "spec": template["spec"]}, self._notes)
