@@ -7,9 +7,10 @@ from click.testing import CliRunner
 from kactors.api.objects import deep_copy
 from kactors.api.patch import apply_strategic_patch
 from kactors.cli.main import main
+from kactors.images import Images
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.installs import diagnose_install
-from kactors.resilience.diagnosis.untested import _missing_images, untested_parts
+from kactors.resilience.diagnosis.untested import simulated_images, untested_parts
 from kactors.resilience.diagnosis.upgrade_losses import losses_between
 from kactors.resilience.diagnosis.upgrades import _kept, diagnose_upgrades
 from kactors.resilience.fixes.proposals import fix_for
@@ -282,7 +283,8 @@ def test_a_simulated_init_container_among_real_programs_is_a_warning():
     web = Web()
     web.pod["initContainers"] = [{"name": "wait", "image": "wait:1"}]
     installation = attrs.evolve(installation_of(web.objects), is_real="web:1".__eq__)
-    assert "--images lacks wait:1," in next(_missing_images(installation))
+    (warning,) = simulated_images(Trial(installation), Images(), are_shared=False)
+    assert "--images lacks wait:1," in warning
 
 
 def test_a_priority_class_of_the_cluster_needs_no_stand_in():
