@@ -5,6 +5,7 @@ leave the rest to its supervisor. Its output and its status tell such an exit fr
 a fault has caused it shows only in the same run without faults.
 """
 
+import re
 from signal import NSIG
 from typing import Final, NamedTuple
 
@@ -15,6 +16,10 @@ lazy from kactors.programs.lives import Exit
 
 #: A shell reports the signal that has ended a process as this status plus its number.
 _SIGNAL_BASE: Final = 128
+#: What Python and Node.js print for an uncaught exception, whatever the name of its class.
+_UNCAUGHT: Final = re.compile(
+    r"^(?:Traceback \(most recent call last\):|Node\.js v[\d.]+)$", re.MULTILINE
+)
 #: The same for all runs, so that a hunt shows it once.
 EXCUSED_EXITS: Final = Notice(
     "member-restarted",
@@ -42,7 +47,8 @@ class MemberExit(NamedTuple):
         ending = self.ending
         is_signal = 0 < ending.status - _SIGNAL_BASE < NSIG
         has_raised = isinstance(ending.error, Exception)
-        return is_signal or has_raised or LAST_WORDS.search(ending.output) is not None
+        has_said_so = any(words.search(ending.output) for words in (LAST_WORDS, _UNCAUGHT))
+        return is_signal or has_raised or has_said_so
 
     def violation(self, *, is_forbidden: bool) -> Violation:
         """Return the exit as a failure; ``is_forbidden`` if the store promises never to exit."""

@@ -114,6 +114,7 @@ def test_a_crash_at_every_fortieth_request_is_saved_and_can_be_accepted():
 
 AFTER_A_RESTART = "test -e /var/lib/x || { touch /var/lib/x; sleep 1000; }"
 AFTER_A_SECOND = "sleep 1; test $HOSTNAME = m3 || sleep 1000"
+TRACEBACK = "Traceback (most recent call last):\nCorrupt: no term"
 REBOOT = Reboot("m3", start=At(0.2), end=For(0.1))
 
 
@@ -122,6 +123,7 @@ REBOOT = Reboot("m3", start=At(0.2), end=For(0.1))
     [
         (AFTER_A_RESTART, "echo no quorum; exit 1", schedule(faults=(REBOOT,)), False),
         (AFTER_A_RESTART, "echo panic: no term; exit 2", schedule(faults=(REBOOT,)), True),
+        (AFTER_A_RESTART, f'echo "{TRACEBACK}"; exit 1', schedule(faults=(REBOOT,)), True),
         (AFTER_A_RESTART, "kill -SEGV $$", schedule(faults=(REBOOT,)), True),
         (AFTER_A_SECOND, "echo no quorum; exit 1", schedule(faults=(REBOOT,)), True),
         (AFTER_A_SECOND, "echo removed; exit 1", schedule(("remove", "m3")), False),
