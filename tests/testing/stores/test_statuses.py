@@ -54,7 +54,8 @@ class Client:
     def snapshot(self):
         raise NotImplementedError
 
-STORE = Store(members={{"m1": "python server.py"}}, client=Client, start=0.5, {settings})
+MEMBERS = {{"m1": "python server.py"}}
+STORE = Store(members=MEMBERS, client=Client, start=0.5, clients=2, duration=8, {settings})
 """
 RAISES = 'raise RuntimeError("the table is corrupt")'
 
