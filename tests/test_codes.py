@@ -69,6 +69,20 @@ def test_the_manual_lists_every_code_and_no_other():
     assert set(re.findall(r"^\| `([a-z-]+)` \|", page, re.MULTILINE)) == codes
 
 
+def test_the_manual_gives_the_kind_of_every_code_and_case():
+    page = (ROOT / "docs/reference/codes.md").read_text(encoding="utf-8")
+    documented = {}
+    for code, cell in re.findall(
+        r"^\| `([a-z-]+)` \| ((?:finding|gap|warning)[^|]*) \|", page, re.MULTILINE
+    ):
+        documented[code], *exceptions = cell.split("; ")
+        for exception in exceptions:
+            cases = re.findall(r"`([a-z-]+)`", exception)
+            documented |= {f"{code}/{case}": exception.split()[0] for case in cases}
+
+    assert documented == {row: kind for row, kind in KINDS.items() if row not in set(Cause)}
+
+
 @pytest.mark.slow
 def test_a_marked_test_fails_unless_a_verdict_shows_the_status_of_its_code(pytester, monkeypatch):
     pytester.makepyfile("""

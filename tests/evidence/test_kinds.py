@@ -5,7 +5,7 @@ import pickle
 import pytest
 
 from kactors.evidence.acceptance import Acceptance
-from kactors.evidence.notice import Notice
+from kactors.evidence.notice import Notice, as_finding
 from kactors.evidence.verdict import Coverage, judge
 from kactors.search.junit import junit_xml
 
@@ -83,3 +83,10 @@ def test_a_case_is_no_part_of_the_id():
 @pytest.mark.reports("custom-warning")
 def test_a_text_of_the_user_is_a_warning():
     assert judge(Coverage(limits=("only 3 keys were read",))).exit_status == 0
+
+
+@pytest.mark.reports("violation")
+def test_a_failure_of_a_subject_of_the_user_is_a_finding():
+    finding = as_finding("key 3 is gone", "toy", "lost")
+
+    assert judge(Coverage(), findings=[finding]).exit_status == 1

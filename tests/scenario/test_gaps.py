@@ -1,4 +1,4 @@
-"""Gaps of scenarios: an untested part gives the exit status 3, and its correct twin 0."""
+"""An untested part of a scenario gives the exit status 3, and its correct twin 0."""
 
 import json
 from pathlib import Path
