@@ -95,4 +95,4 @@ def _outlives_application(obj: Object) -> bool:
 def _deletes_claims(obj: Object) -> bool:
     """Return whether the PVCs from an object's templates go with it; an operator's may."""
     policy = field(obj, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
-    return obj["kind"] != "StatefulSet" or policy == "Delete"
+    return bool(obj["kind"] != "StatefulSet" or policy == "Delete")

@@ -226,7 +226,8 @@ def experiment(
         raise NoCounterpart(
             f"experiment {name}: {_INSTEAD.get(name, 'kactors has no equivalent fault')}"
         )
-    variables, left_out = {**_EXPERIMENTS[name][1], **values}, []
+    variables = {**_EXPERIMENTS[name][1], **values}
+    left_out: list[str] = []
     for variable, value in values.items():
         if ("_PERC" in variable or variable == "CHAOS_INTERVAL") and _RANGE.fullmatch(value):
             variables[variable] = value.partition("-")[2]
