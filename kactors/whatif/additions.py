@@ -84,6 +84,8 @@ def read_objects(
 def _objects_of(path: Path) -> Iterator[tuple[str, Object]]:
     if path.is_dir():
         contents = folder_contents(path)
+        if contents.unreadable:
+            raise WhatIfError(f"{contents.unreadable[0]} cannot be read: correct or remove it")
         warn_ignored(path, contents.ignored)
         for file in contents.manifests:
             yield from _objects_of(file)
