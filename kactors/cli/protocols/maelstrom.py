@@ -19,6 +19,7 @@ lazy from kactors.errors import KactorsError
 lazy from kactors.faults import FaultPlan
 lazy from kactors.faults.names import UnknownFault, choose_faults
 lazy from kactors.scenario.chaos_manifests.reader import left_out_warnings, read_fault_file
+lazy from kactors.search.campaign import Campaign
 lazy from kactors.search.run_summary import Run
 lazy from kactors.search.subject_hunt import SubjectHunt, failures_text, verdict_text
 lazy from kactors.testing.evidence import drawn_without_effect
@@ -45,6 +46,8 @@ MODELS: Final = (
     "strict-serializable",
     "strong-serializable",
 )
+#: The runs without --runs, if the first one has left a named fault without an effect.
+_RUNS_FOR_FAULTS: Final = 4
 _TRANSACTIONS: Final = ("txn-list-append", "txn-rw-register")
 #: The parameters that only some workloads read, and these workloads.
 _OF_WORKLOADS: Final[dict[str, tuple[str, ...]]] = {
@@ -269,7 +272,7 @@ def maelstrom(
             report_unwritten(run.outcome.settings.folder, run.outcome.unwritten)
 
     try:
-        campaign, failed = SubjectHunt(
+        hunt = SubjectHunt(
             source=MaelstromSource(settings),
             runner=search.runner,
             files=search.files,
@@ -277,7 +280,12 @@ def maelstrom(
             shrinks=shrink,
             keep_going=keep_going,
             on_run=keep_latest,
-        ).run(runs)
+        )
+        campaign, failed = hunt.run(runs)
+        is_default = runs is not None and test_count is None and not is_given("runs")
+        # By chance, the few faults of one run may all fall between the rounds of a slow gossip.
+        if is_default and settings.nemesis and failed is None and _has_missed_a_fault(campaign):
+            campaign, failed = hunt.run(_RUNS_FOR_FAULTS)
     except CannotStart as problem:
         raise click.UsageError(str(problem)) from None
     outcome = failed.outcome if failed else next(iter(outcomes), None)
@@ -308,6 +316,12 @@ def _runs_wanted(search: Search, test_count: int | None) -> int | None:
             "only --runs"
         )
     return test_count
+
+
+def _has_missed_a_fault(campaign: Campaign) -> bool:
+    """Return whether a complete hunt has the gap of an untested fault, which is not accepted."""
+    gaps = (gap for tested in campaign.coverage.values() for gap in tested.untested.values())
+    return campaign.complete and not all(map(campaign.acceptance.accepts, filter(None, gaps)))
 
 
 def _settings(

@@ -85,7 +85,15 @@ def test_a_node_without_a_final_read_is_a_gap_unless_it_may_be_down(mishap, opti
     ("code", "verdict"), [(GREETS, (3, ["fault-without-effect:Partition"])), (GOSSIPS, (0, []))]
 )
 def test_each_named_fault_needs_an_effect(code, verdict):
-    assert verdict_of("-w echo --node-count 2 --fault partition,pause", code) == verdict
+    assert verdict_of("-w echo --node-count 2 --fault partition,pause --runs 1", code) == verdict
+
+
+def test_further_runs_follow_by_default_if_the_first_misses_a_named_fault():
+    early = GOSSIPS.replace("name == 'n0'", "name == 'n0' and count < 7")
+    options = "-w echo --node-count 2 --fault partition --seed 1"  # which begins after a second
+
+    assert verdict_of(f"{options} --runs 1", early)[0] == 3
+    assert verdict_of(options, early) == (0, [])
 
 
 @pytest.mark.reports("fault-without-effect/unused")
