@@ -4,8 +4,8 @@ from collections import Counter
 
 import pytest
 
+from kactors.api.dumps.errors import WhatIfError
 from kactors.whatif.additions import read_objects
-from kactors.whatif.errors import WhatIfError
 
 
 def test_a_file_of_a_folder_that_cannot_be_read_is_an_error(tmp_path):
