@@ -6,7 +6,8 @@ import warnings
 from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
-from typing import Any, Self
+from typing import Any, Final, Self
+from weakref import WeakKeyDictionary
 
 from kactors.actors.cell import LifecycleListeners
 from kactors.actors.observation import Observer
@@ -35,6 +36,22 @@ lazy from kactors.programs.lives import Lives
 lazy from kactors.programs.watch import ProgramWatch
 lazy from kactors.runtime.disk import Disk
 
+#: The worlds that no `with` statement is going to end, in the order of their creation.
+_left_open: Final[WeakKeyDictionary[World, None]] = WeakKeyDictionary()
+
+
+def report_left_open() -> None:
+    """Report the worlds that a test has not closed; they stay usable for later tests."""
+    __tracebackhide__ = True
+    for world in list(_left_open):
+        del _left_open[world]
+        try:
+            if not world.simulation.unhandled.is_silent:
+                world._report(None)
+        except BaseException:
+            _left_open.clear()  # or the next test would get the blame
+            raise
+
 
 class World:
     """Hosts with actors on a simulated network, in virtual time, from one seed.
@@ -44,7 +61,7 @@ class World:
     Virtual time passes only within `call`, `run_for`, `run_until` and `wait_for_port`. They are
     plain methods, which must not be called from a task of the world. They raise any
     `AssertionError` or `HandlerError` of an actor. Other failures of actors only cause restarts. If
-    a supervisor gives up, its host goes down without an exception: check `given_up`.
+    a supervisor gives up, its host goes down, and the world raises at its end: see `given_up`.
 
     Args:
         seed: the seed from which all random decisions are derived.
@@ -141,6 +158,7 @@ class World:
         self._programs: ProgramWatch | None = None
         self._has_faults = self._has_ended = False
         self._aliases: set[str] = set()
+        _left_open[self] = None
 
     @property
     def zones(self) -> dict[str, list[str]]:
@@ -331,6 +349,7 @@ class World:
         if self._has_ended:
             return
         self._has_ended = failed = True
+        _left_open.pop(self, None)
         try:
             try:
                 self._report(error)
@@ -364,6 +383,7 @@ class World:
 
     def _supervisors_given_up(self) -> Iterator[Exception]:
         for host, reason in dict(self._given_up[self._given_up_seen :]).items():
+            self._given_up_seen = len(self._given_up)
             text = (
                 f"{host} went down, because its supervisor has given up; fix the actor's error, "
                 f"or allow more restarts:\n    {reason}"
@@ -382,6 +402,7 @@ class World:
         return (limit for limit in limits if limit.fields.get("feature") != "refusal")
 
     def __enter__(self) -> Self:
+        _left_open.pop(self, None)
         return self
 
     def __exit__(self, exc_type: object = None, error: Any = None, *_: object) -> None:

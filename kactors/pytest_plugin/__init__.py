@@ -52,7 +52,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--kactors-simulate",
         action="store_true",
-        help="run each test with its fixtures on a simulated host, in virtual time, for many seeds",
+        help="run each test with its fixtures on a simulated host, in virtual time, for many "
+        "seeds; one that needs the real machine runs there once",
     )
     group.addoption(
         "--kactors-timing",

@@ -47,12 +47,14 @@ from kactors.pytest_plugin.item_runs import ItemRuns
 from kactors.pytest_plugin.shared_fixtures import SharedFixtures
 from kactors.pytest_plugin.shared_state import SharedState, users_modules
 from kactors.pytest_plugin.tested_packages import likely_subjects, packages_of_project
+from kactors.pytest_plugin.verdicts import RAN_FOR_REAL
 from kactors.runtime.frames import OWN_PACKAGES
 from kactors.testing.sweeps.caller import Caller
 from kactors.testing.sweeps.calls import RUNNING_CALL, is_beside_actors, is_skip
 from kactors.testing.sweeps.simulate import SeededTest, Settings, search_seeds
 
 _MARKER: Final = "kactors_simulate"
+_TIMEOUT: Final = pytest.StashKey[object]()
 #: A filter for a warning of pytest-asyncio that does not apply: `simulate` wraps an async test in a
 #: plain function, but still runs it on the loop of its fixtures.
 _NOT_ASYNC: Final = "ignore:.* is marked with '@pytest.mark.asyncio' but it is not an async"
@@ -122,6 +124,11 @@ class SimulatedTests:
         finally:
             self._runs = None
 
+    @pytest.hookimpl(tryfirst=True, optionalhook=True)
+    def pytest_timeout_set_timer(self, item: pytest.Item, settings: object) -> None:
+        """Keep the limit of pytest-timeout, in case the test has to run for real."""
+        item.stash[_TIMEOUT] = settings
+
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_call(self, item: pytest.Item) -> None:
         """Say so if a chosen test cannot be simulated, because it is no function."""
@@ -166,6 +173,8 @@ class SimulatedTests:
         finally:
             LIKELY_SUBJECTS.clear()
         if reason:  # outside of the `except`, which would become the context of the test's error
+            if _TIMEOUT in item.stash:
+                item.config.hook.pytest_timeout_set_timer(item=item, settings=item.stash[_TIMEOUT])
             with runs.around():
                 runs.run()
             _warn_of_real_run(item, reason)
@@ -300,7 +309,7 @@ def _settings_of(item: pytest.Item) -> Settings:
 
 def _warn_of_real_run(item: pytest.Item, reason: str) -> None:
     """Report a test that has run only for real; a gap if its marker asks for the simulation."""
-    text = f"The test was not simulated: {reason}\n    It has run once on the real machine instead."
+    text = f"The test was not simulated: {reason}\n    {RAN_FOR_REAL}"
     case = "" if item.get_closest_marker(_MARKER) else "real"
     warnings.warn(Notice("not-simulated", text, case=case, feature="test"), UntestedWarning, 1)
 

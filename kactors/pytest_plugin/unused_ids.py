@@ -3,11 +3,9 @@
 from fnmatch import fnmatchcase
 
 import pytest
-from _pytest.junitxml import xml_key
 
 from kactors.evidence.acceptance import Acceptance, Rule
 from kactors.evidence.notice import Notice
-from kactors.evidence.verdict import Judgement
 
 
 class UnusedIds:
@@ -34,17 +32,6 @@ class UnusedIds:
             return []
         rules = tuple(filter(self._had_chance, self._acceptance.rules))
         return Acceptance(rules).unused(self._accepted, ())
-
-    def add_to_junit(self, judgement: Judgement) -> None:
-        """Add a failed case to the JUnit XML, if unused ids make the session inconclusive."""
-        junit = self._config.stash.get(xml_key, None)
-        if junit is None or not judgement.reason:
-            return
-        text = "\n".join((judgement.headline, *judgement.warning_lines()))
-        location = ("kactors", None, "accepted_ids")
-        report = pytest.TestReport("kactors::accepted_ids", location, {}, "failed", text, "call")
-        # Other plugins would take it for a test, and `--last-failed` would look for it.
-        junit.pytest_runtest_logreport(report)
 
     def _had_chance(self, rule: Rule) -> bool:
         """Return whether all tests that a rule may be meant for have run to their end."""

@@ -31,6 +31,7 @@ from functools import cached_property, partial
 from typing import Any, Final
 
 import pytest
+from _pytest.junitxml import xml_key
 lazy import attrs
 
 from kactors.console.screens import screening
@@ -48,13 +49,24 @@ _GAP: Final = "kactors_gap"
 _FINDING: Final = "kactors_finding"
 _ACCEPTED: Final = "kactors_accepted"
 _INCONCLUSIVE: Final = "kactors_inconclusive"
+RAN_FOR_REAL: Final = "It has run once on the real machine instead."
 _ENDS_RUN: Final = ("test-failed", "test-unfinished")
+#: The headings of the verdicts of a whole session, by the names of their cases in JUnit XML.
+_SESSION_TITLES: Final = {
+    "accepted_ids": "accepted, but not found",
+    "simulation": "nothing was simulated",
+}
+_NOTHING_SIMULATED: Final = (
+    "All tests have needed the real machine: choose some that can be simulated, or leave out "
+    "--kactors-simulate."
+)
 _TESTS_NAMED: Final = 5
 """More tests with the same coverage are only counted, unless the session is verbose."""
 # These modules are looked up in `sys.modules` instead of being imported. If no test has imported
 # one, it has nothing to report, and sessions that do not use kactors stay fast.
 _UNTESTED: Final = "kactors.faults.untested"
 _UNHANDLED: Final = "kactors.runtime.sim.unhandled"
+_WORLD: Final = "kactors.actors.world"
 _CALLER: Final = "kactors.testing.sweeps.caller"
 
 
@@ -160,9 +172,9 @@ class Verdicts:
         # The findings of its own worlds that no report has yet.
         self._findings: list[Notice] = []
         self.is_within_run = False
-        # Finds the accepted ids that match nothing, which make up the verdict of the session.
+        self._session_verdicts: dict[str, Judgement] = {}
+        # Finds the accepted ids that match nothing.
         self._unused_ids = None
-        self._session_verdict: Judgement | None = None
         if config.getoption("--kactors-accept") or config.getoption("--kactors-accept-file"):
             self._unused_ids = UnusedIds(config, self.acceptance)
 
@@ -232,7 +244,11 @@ class Verdicts:
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_teardown(self) -> Generator[None, object, object]:
         """Report the worlds that a test and its fixtures have left open."""
+        __tracebackhide__ = True
         result = yield from _with_unhandled_errors()
+        # Not after the call, because a fixture's teardown may yet look at the exits of programs.
+        if world := sys.modules.get(_WORLD):
+            world.report_left_open()
         if untested := sys.modules.get(_UNTESTED):
             untested.report_pending()
         return result
@@ -287,12 +303,13 @@ class Verdicts:
         self._print_section(
             terminalreporter, _WARNING, "parts that were not tested", label="warning"
         )
-        if self._session_verdict is not None and self._session_verdict.warnings:
-            terminalreporter.section("kactors: accepted, but not found", yellow=True)
-            if self._session_verdict.reason:
-                terminalreporter.line(self._session_verdict.headline)
-            for line in self._session_verdict.warning_lines():
-                terminalreporter.line(line)
+        for name, verdict in self._session_verdicts.items():
+            if verdict.warnings:
+                terminalreporter.section(f"kactors: {_SESSION_TITLES[name]}", yellow=True)
+                if verdict.reason:
+                    terminalreporter.line(verdict.headline)
+                for line in verdict.warning_lines():
+                    terminalreporter.line(line)
 
     def _print_coverage(self, terminalreporter: Any) -> None:
         if self._texts[COVERAGE]:
@@ -325,12 +342,30 @@ class Verdicts:
         if hasattr(session.config, "workerinput") or not hasattr(session, "exitstatus"):
             return
         if self._unused_ids is not None:
-            self._session_verdict = self._judge(self._unused_ids.warnings(session))
-            self._unused_ids.add_to_junit(self._session_verdict)
-            session.exitstatus = session.exitstatus or self._session_verdict.exit_status
+            self._conclude(session, "accepted_ids", self._unused_ids.warnings(session))
+        if not session.exitstatus and self._has_only_run_for_real():
+            gap = Notice("not-simulated", _NOTHING_SIMULATED, feature="session")
+            self._conclude(session, "simulation", [gap])
         has_failed = session.exitstatus == pytest.ExitCode.TESTS_FAILED
         if has_failed and 0 < self._inconclusive_tests == session.testsfailed:
             session.exitstatus = EXIT_STATUS["inconclusive"]
+
+    def _has_only_run_for_real(self) -> bool:
+        """Return whether no test was simulated, and some have an unaccepted warning of that."""
+        texts = (text for texts in self._texts[_WARNING].values() for text in texts)
+        return not self._texts[COVERAGE] and any(RAN_FOR_REAL in text for text in texts)
+
+    def _conclude(self, session: pytest.Session, name: str, notices: "Sequence[Notice]") -> None:
+        """Judge notices about the whole session; JUnit XML gets a failed case if they count."""
+        verdict = self._session_verdicts[name] = self._judge(notices)
+        session.exitstatus = session.exitstatus or verdict.exit_status
+        junit = self._config.stash.get(xml_key, None)
+        if junit is not None and verdict.reason:
+            text = "\n".join((verdict.headline, *verdict.warning_lines()))
+            location = ("kactors", None, name)
+            report = pytest.TestReport(f"kactors::{name}", location, {}, "failed", text, "call")
+            # Other plugins would take it for a test, and `--last-failed` would look for it.
+            junit.pytest_runtest_logreport(report)
 
 
 #: The key under which the stash of pytest's config holds the plugin.

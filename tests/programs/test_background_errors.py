@@ -614,11 +614,59 @@ def test_an_error_is_no_finding_if_the_program_was_going_to_read_it(main, cases,
     with World() as world:
         world.simulation.unhandled.silence()
         world.add_host("a").run_program(main)
-        world.run_for(5)
+        world.run_for(2)
         if crashes:
             world.crash("a")
 
         assert [error.case for error in world.simulation.unhandled.so_far()] == cases
+
+
+@pytest.mark.parametrize(
+    ("error", "crashes", "case"),
+    [(KeyError, False, ""), (KeyError, True, ""), (OSError, False, ""), (OSError, True, "pending")],
+)
+def test_a_dead_worker_is_a_finding_although_the_shutdown_would_await_it(error, crashes, case):
+    async def main():
+        worker = await kept_task(error())
+        await asyncio.Event().wait()
+        await worker
+
+    with World() as world:
+        world.simulation.unhandled.silence()
+        world.add_host("a").run_program(main)
+        world.run_for(5)
+        if crashes:
+            world.crash("a")
+
+        assert [error.case for error in world.simulation.unhandled.so_far()] == [case]
+
+
+def test_a_lost_timeout_is_a_finding_if_it_has_cut_short_the_programs_own_work():
+    async def work():
+        await asyncio.sleep(100)
+
+    async def wait_for(awaitable):
+        task = asyncio.create_task(asyncio.wait_for(awaitable, 0.1))
+        await asyncio.sleep(1)
+        assert task.done()
+
+    assert "handled TimeoutError" in finding_of(lambda: wait_for(work()))
+    assert case_of(lambda: wait_for(asyncio.sleep(100))) == "connection"
+
+
+def test_the_loop_that_accepts_connections_is_not_the_handler_of_its_latest_one():
+    class Server:
+        def serve(self, listener):
+            self.connection = listener.accept()[0]
+            with self.connection:
+                fail(ConnectionResetError())
+
+    async def main():
+        with socket.create_server(("", 7000)) as listener, socket.create_connection(("a", 7000)):
+            threading.Thread(target=Server().serve, args=(listener,)).start()
+            await asyncio.sleep(1)
+
+    assert "handled ConnectionResetError" in finding_of(main)
 
 
 def test_may_fail_expects_all_errors_of_a_program():

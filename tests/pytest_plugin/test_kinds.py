@@ -98,6 +98,7 @@ def test_reset_in_a_handler():
 
 def test_error_that_is_read_later():
     async def main():
+        await asyncio.sleep(9)
         task = asyncio.create_task(asyncio.to_thread(int, "x"))
         await asyncio.sleep(60)
         await task
@@ -107,11 +108,21 @@ def test_error_that_is_read_later():
 def test_exit_after_a_fault():
     run(lambda: time.sleep(5) or int("x"), Crash("b", start=At(1)))
 
-def test_supervisor():
-    class Hopeless(Actor):
-        async def on_start(self):
-            raise KeyError("state")
+class Hopeless(Actor):
+    async def on_start(self):
+        raise KeyError("state")
 
+def test_exit_in_an_open_world():
+    world = World()
+    world.add_host("a").run_program(lambda: time.sleep(5) or int("x"), name="main")
+    world.run_for(10)
+
+def test_supervisor_in_an_open_world():
+    world = World()
+    world.add_host("a").deploy(Hopeless, "hopeless")
+    world.run_for(60)
+
+def test_supervisor():
     with World() as world:
         world.add_host("a").deploy(Hopeless, "hopeless")
         world.run_for(60)
@@ -133,12 +144,17 @@ def test_child_process():
 def test_unmarked_child_process():
     assert os.system("exit 0") == 0
 
+@pytest.mark.timeout(0.5)
+def test_endless_child_process():
+    os.system("exit 0")
+    threading.Event().wait(20)
+
 def test_failing_child_process():
     assert os.system("exit 1") == 0
 """
 
 SWEEPS = """
-import contextlib
+import contextlib, time
 import pytest, subject
 from kactors.actors import RequestError
 from kactors.faults import Cut
@@ -211,6 +227,13 @@ async def call_late(system):
 
 def test_late_failure():
     swept(late_setup, check=lambda world: world.time < 30)
+
+def test_late_exit():
+    def setup(world):
+        start(world)
+        world.hosts["server"].run_program(lambda: time.sleep(50) or int("x"))
+
+    swept(setup, check=lambda: True)
 
 def test_late_skip():
     swept(late_setup, check=lambda world: world.time < 30 or pytest.skip())
@@ -303,6 +326,9 @@ def properties(pytester, name):
             r":main:LookupError:fail:\w{6}",
             marks=pytest.mark.reports("unhandled-error"),
         ),
+        ("exit_in_an_open_world", r":main:1:ValueError:lambda-\w{6}:\w{6}"),
+        ("supervisor_in_an_open_world", ":a"),
+        ("late_exit", ""),
         pytest.param("late_failure", "", marks=pytest.mark.reports("late-work-untested")),
     ],
 )
@@ -404,13 +430,31 @@ def test_a_correct_twin_has_no_notice(run, test):
 
 @pytest.mark.reports("not-simulated/real")
 def test_a_test_that_the_option_cannot_simulate_has_its_real_result(run):
-    status, output = run("unmarked_child_process", "--kactors-simulate")
+    options = ("--kactors-simulate", "test_programs.py::test_no_race")
+    status, output = run("unmarked_child_process", *options)
 
     assert status == 0
     assert "  warning: The test was not simulated" in output
     assert (
         run("failing_child_process", "--kactors-simulate", "--kactors-accept=not-simulated")[0] == 1
     )
+
+
+def test_a_session_that_has_simulated_no_test_is_inconclusive(run, pytester):
+    status, output = run("unmarked_child_process", "--kactors-simulate")
+
+    assert status == 3
+    assert "gap: All tests have needed the real machine" in output
+    assert '<failure message="INCONCLUSIVE' in (pytester.path / "j.xml").read_text()
+    accept = "--kactors-accept=not-simulated:session"
+    assert run("unmarked_child_process", "--kactors-simulate", accept)[0] == 0
+
+
+def test_the_limit_of_pytest_timeout_holds_for_a_real_run(run):
+    status, output = run("endless_child_process", "--kactors-simulate")
+
+    assert status == 1
+    assert "Failed: Timeout" in output
 
 
 def test_a_check_without_a_result_can_fail_after_the_workload_has_given_up(run):

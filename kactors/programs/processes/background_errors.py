@@ -30,10 +30,12 @@ from kactors.programs.current import current, outside_of_programs
 from kactors.programs.patches.locks import deadlocked
 from kactors.programs.processes.harmless_errors import (
     has_ended_handler,
+    is_likely_bug,
     is_of_libraries,
     is_of_network,
     will_be_read,
 )
+from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.frames import awaiting, calling, place
 from kactors.runtime.sim.unhandled import DEADLOCK, Origin, Unhandled, Unread, assertion_in
 lazy from kactors.programs.processes.process import Process
@@ -45,6 +47,11 @@ _ENDINGS: Final = (
     KeyboardInterrupt,
     SystemExit,
 )
+_PENDING_NS: Final = 3 * NANOSECONDS
+"""For how long an error may wait to be read. Many a server awaits its tasks only at its shutdown.
+
+It is less than the time for which a sweep waits before its check.
+"""
 _OBSERVER_SECONDS: Final = 0.000_1
 """The time in which a task's error must be read, or else the observer is told."""
 
@@ -181,7 +188,7 @@ class BackgroundErrors:
         for unread in list(self._all.unread.values()):
             if isinstance(unread, UnreadError) and unread.errors is self:
                 if unread.is_lost():
-                    unread.report(case=unread.case())
+                    unread.report(case=unread.case(is_cut_short=True))
                 unread.error = None
 
 
@@ -215,17 +222,24 @@ class UnreadError(Unread):
         if self.error is None or not getattr(future, "_log_traceback", True):
             return False
         hooked = self._loop is not None and self._loop.get_exception_handler() is not None
-        # Python's other exceptions are mostly bugs, and the wait for the others may never end.
-        is_bug = type(self.error).__module__ == "builtins" and not isinstance(self.error, OSError)
+        is_bug = is_likely_bug(self.error)  # and the wait for the others may never end
         is_expected = self._is_on_its_way(future) or (not is_bug and _is_in_awaited_group(future))
         return self.errors.counts(self.error, hooked=hooked or is_expected)
 
-    def case(self) -> str:
-        """Return the `Unhandled.case` that the error has if the process ends now."""
+    def case(self, *, is_cut_short: bool = False) -> str:
+        """Return the `Unhandled.case` that the error has if the process ends now.
+
+        Args:
+            is_cut_short: whether it ends before the world, perhaps while a fault holds it up.
+        """
+        if self.error is None:
+            return ""
+        is_recent = self.errors.origin().at_ns - self.origin.at_ns < _PENDING_NS
+        may_wait = is_recent or (is_cut_short and not is_likely_bug(self.error))
         future = self._future()
-        if future is not None and will_be_read(future, self.errors.waiting_frames()):
+        if may_wait and future is not None and will_be_read(future, self.errors.waiting_frames()):
             return "pending"
-        return "" if self.error is None else self.errors.case_of(self.error)
+        return self.errors.case_of(self.error)
 
     def _is_on_its_way(self, future: Any) -> bool:
         """Return whether asyncio is about to hand the error to a task that waits for it."""

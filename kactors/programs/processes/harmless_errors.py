@@ -47,8 +47,17 @@ def is_of_network(error: BaseException | None) -> bool:
 
 
 def is_of_libraries(error: BaseException) -> bool:
-    """Return whether an error has passed through no code of the user's, which could catch it."""
-    return not any(is_users(frame) for frame, _ in traceback.walk_tb(error.__traceback__))
+    """Return whether an error has neither passed through the user's code nor cut it short.
+
+    The timeout of `asyncio.wait_for` has that code only in the traceback of its cause.
+    """
+    tracebacks = (one.__traceback__ for one in (error, error.__cause__) if one is not None)
+    return not any(is_users(frame) for one in tracebacks for frame, _ in traceback.walk_tb(one))
+
+
+def is_likely_bug(error: BaseException) -> bool:
+    """Return whether an error is of one of Python's classes that programs seldom expect."""
+    return type(error).__module__ == "builtins" and not isinstance(error, OSError)
 
 
 def has_ended_handler(error: BaseException, accepted: Container[socket.socket]) -> bool:
@@ -68,7 +77,8 @@ def has_ended_handler(error: BaseException, accepted: Container[socket.socket]) 
 
     for frame, _ in traceback.walk_tb(error.__traceback__):
         if not str(frame.f_globals.get("__name__")).startswith(_STARTERS):
-            return any(map(is_connection, _given_to(frame)))
+            serves_all = "accept" in frame.f_code.co_names  # and may have kept the latest one
+            return not serves_all and any(map(is_connection, _given_to(frame)))
     return False
 
 

@@ -72,6 +72,7 @@ _FAILED_STARTS_MAX: Final = 10
 #: Without faults, failures within these seconds of each other also count as failed starts, because
 #: some programs, such as Celery, run for a while before they give up.
 _CRASH_LOOP_S: Final = 10.0
+_OF_SERVICES: Final = ("program-exited", "unhandled-error")
 _IDLE: Final = (
     "the workload has not tried to reach any service, so the faults struck only what the hosts do "
     "by themselves: check its addresses and the errors that it catches, or give it the parameter "
@@ -94,6 +95,7 @@ class Outcome:
     Attributes:
         failures: one for each cause; the first has ended the run.
         background: the failures that have not ended it, such as the deadlock of a service.
+        has_broken_service: whether a program has died, or has failed an assertion.
         gave_up: the reason for which the workload has given up or the test has skipped itself.
         missed: whether the point of a fault never came.
         warnings: the parts that the run has not tested.
@@ -109,6 +111,7 @@ class Outcome:
 
     failures: tuple[Failure, ...] = ()
     background: tuple[Failure, ...] = ()
+    has_broken_service: bool = False
     gave_up: Notice | None = None
     missed: bool = False
     warnings: tuple[Notice, ...] = ()
@@ -172,7 +175,7 @@ class Run:
         self._test.require_no_further_process(self._world)
         events = tuple(self._timeline.events)
         failures, background = [], []
-        is_skipped = False
+        is_skipped = has_broken_service = False
         for error in self.errors:
             if is_skip(error):
                 self._gave_up, is_skipped = _giving_up(error), True
@@ -183,6 +186,7 @@ class Run:
                 background.append(failure)
             elif not is_skipped:
                 failures.append(self._with_cause(failure))
+                has_broken_service |= failure.finding.code in _OF_SERVICES
         missed = len(self._struck) < len(self._aims)
         before = events[: self._events_before_check]
         if self._test.check is None:
@@ -207,6 +211,7 @@ class Run:
         return Outcome(
             failures=tuple(failures),
             background=tuple(background),
+            has_broken_service=has_broken_service,
             gave_up=self._gave_up,
             missed=missed,
             warnings=untested,

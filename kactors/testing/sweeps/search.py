@@ -223,7 +223,8 @@ class Sweep:
         self._add_failures((), ahead.background)
         if ahead.gave_up or ahead.failures:
             # If nothing happens in that time, the check has merely seen something expire.
-            if not ahead.times.check_begin_ns or order.has_point_after(calm.times.check_begin_ns):
+            has_work = order.has_point_after(calm.times.check_begin_ns)
+            if has_work or not ahead.times.check_begin_ns or ahead.has_broken_service:
                 self._add_late_work(ahead)
             calm = ahead = self._runs.without_faults(delay=0)
             if calm.failures:  # or the first fault would get the blame
