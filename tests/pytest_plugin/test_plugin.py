@@ -346,12 +346,10 @@ def test_idle(cluster):
 
 
 @pytest.mark.slow
-def test_a_test_that_tested_nothing_is_inconclusive_and_an_untested_part_is_a_warning(
-    run, pytester
-):
+def test_a_test_that_tested_nothing_or_only_a_part_is_inconclusive(run, pytester):
     result = run(UNTESTED, "--junitxml=result.xml")
 
-    result.assert_outcomes(passed=1, failed=1)
+    result.assert_outcomes(failed=2)
     assert result.ret == 3
     result.stdout.fnmatch_lines(
         [
@@ -362,8 +360,8 @@ def test_a_test_that_tested_nothing_is_inconclusive_and_an_untested_part_is_a_wa
             "*did you mean `web`? *",
         ]
     )
-    assert "kactors_warning" in (pytester.path / "result.xml").read_text()
-    run(UNTESTED, "--kactors-strict", "-k", "partly").assert_outcomes(failed=1)
+    assert "kactors_gap" in (pytester.path / "result.xml").read_text()
+    run(UNTESTED, "--kactors-accept=goal-unmatched", "-k", "partly").assert_outcomes(passed=1)
 
 
 @pytest.mark.slow
@@ -432,9 +430,9 @@ def test_marked(shared, own):
 """
     result = run(tests, "--kactors-jobs=1")
 
-    result.assert_outcomes(passed=2, errors=1)
+    result.assert_outcomes(passed=1, failed=1, errors=1)
     assert (pytester.path / "notes").read_text().split() == ["own", "own", "shared"]
-    result.stdout.fnmatch_lines(["*warning: the test did not use the fixture `cluster`*"])
+    result.stdout.fnmatch_lines(["*gap: the test did not use the fixture `cluster`*"])
 
 
 @pytest.mark.slow

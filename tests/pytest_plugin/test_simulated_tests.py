@@ -926,6 +926,9 @@ def test_a_thread_that_spins_is_not_simulated(run, pytester):
             threading.Thread(target=spin, daemon=True).start()
             time.sleep(1)
             is_done = True
+
+        def test_passes_simulated():
+            pass
     """
 
     assert are_as_named(run(source, "--kactors-simulate").outcomes)

@@ -264,7 +264,7 @@ def test_an_unused_id_is_shown_at_the_end_and_fails_a_strict_session(
     *_, title = terminal.section.call_args.args
     lines = [call.args[0] for call in terminal.line.call_args_list]
     assert unused.add.call_args.args[0].kactors_accepted[0]["id"] == "test-failed"
-    assert (session.exitstatus, unused.add_to_junit.called) == (status, True)
+    assert session.exitstatus == status
     assert (title, lines[-1].strip()) == (
         "kactors: accepted, but not found",
         "warning: it is gone [unused-accept]",
