@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import sys
 import xml.etree.ElementTree as ET
 from base64 import b64encode
@@ -15,6 +16,7 @@ from kactors.console.html_page import html_page
 from kactors.console.redaction.documents import redact_data, redact_document
 from kactors.console.redaction.known import KNOWN, redact
 from kactors.console.redaction.logins import logins_in, without_logins
+from kactors.console.redaction.redactor import Redactor
 from kactors.evidence.notice import Notice
 from kactors.forks.forked_process import in_copy
 
@@ -40,6 +42,7 @@ CERTAIN = [
     "command:\n  - redis-cli\n  - -a\n  - {}\n  - ping",
     "mysqladmin ping -uroot -p{}",
     "mongosh -u root -p {} --eval 1",
+    "('docker', 'login', '-u', 'ci', '-p', '{}', 'registry')",
     "sqlcmd -U sa -P {}",
     "htpasswd -b -c /etc/users admin {} && nginx",
     "htpasswd -nbBC 10 admin {} > users",
@@ -71,7 +74,7 @@ CERTAIN = [
 ]
 LIKELY = ["X-Api-Key: {}", "password: {}", "app --token {}", "AUTH shop {}", "/a?access_token={}"]
 LIKELY += ["nats://{}@nats", "SECRET_KEY_BASE={}", "MASTER_KEY={}", '"auth" "{}"']
-LIKELY += ["machine db login shop password {}", "password:{}"]
+LIKELY += ["machine db login shop password {}", "password:{}", "/a?sv=1&sig={}&se=2"]
 ORDINARY = [
     "mkdir -p data && ls -a shop",
     "redis-cli ping && ls -a shop",
@@ -127,6 +130,21 @@ def test_only_the_password_is_replaced(syntax: str) -> None:
 
     assert redact(syntax.format("swordfish")) == shown
     assert redact(shown) == shown
+
+
+@pytest.mark.parametrize("syntax", CERTAIN)
+def test_a_password_is_found_even_if_the_words_around_it_are_secrets(syntax: str) -> None:
+    redactor = Redactor()
+    for word in re.findall(r"[\w-]+", syntax):
+        redactor.hide(word, "SETTING")
+
+    assert "swordfish" not in redactor.mask(syntax.format("swordfish"))
+
+
+def test_a_password_is_found_by_its_position_in_a_list_without_options() -> None:
+    words = ["rabbitmqctl", "add_user", "shop"]
+
+    assert redact_data([*words, "swordfish"]) == [*words, "<redacted>"]
 
 
 @pytest.mark.parametrize("syntax", [*CERTAIN[:-1], *LIKELY])

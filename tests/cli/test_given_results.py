@@ -89,11 +89,15 @@ def test_verify_tells_and_saves_a_difference(given, difference, complete, same, 
     assert remark in kactors("verify empty.py").stderr
 
 
+NO_RUNS = {"ours": None, "theirs": None}
+
+
 @pytest.mark.parametrize(("line", "option", "seed"), SEEDS)
 def test_compare_prefers_the_given_seed_to_that_of_the_file(given, line, option, seed):
     Path("empty.py").write_text(SOURCE + line)
     compare = given(
-        "cli.operators.compare.compare_runs", Mock(complete=True, differences=[], as_json=dict)
+        "cli.operators.compare.compare_runs",
+        Mock(complete=True, differences=[], as_json=dict, **NO_RUNS),
     )
 
     assert kactors(f"{COMPARE} --json=- {option}").exit_code == 0
@@ -115,7 +119,8 @@ def test_a_comparison_that_is_cut_off_has_no_run(given):
 def test_a_comparison_ends_at_its_next_second_when_the_time_is_over(given, monkeypatch):
     def compare(scenario, *_, each_second, **__):
         monkeypatch.setattr("kactors.search.limits.Limits.is_late", lambda _: True)
-        return Mock(complete=not each_second(Mock(scenario=scenario)), differences=[], as_json=dict)
+        is_complete = not each_second(Mock(scenario=scenario))
+        return Mock(complete=is_complete, differences=[], as_json=dict, **NO_RUNS)
 
     given("cli.operators.compare.compare_runs", side_effect=compare)
 

@@ -102,6 +102,10 @@ SAVED = "{seed: 0, build: an-earlier-one}"
         ),
         gap(pytest.mark.reports("goal-unmatched"), with_goal("{always: {restarts: wbe}}")),
         gap(
+            pytest.mark.reports("goal-unmatched"),
+            with_goal("{always: {not: {ready: web, image: wbe}}}"),
+        ),
+        gap(
             pytest.mark.reports("goal-decided-early"),
             with_goal("{eventually: {running: web, pods: 1}, within: 8s}"),
         ),

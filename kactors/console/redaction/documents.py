@@ -7,7 +7,13 @@ from html import escape, unescape
 from typing import Any, Final
 
 from kactors.console.redaction.known import redact
-from kactors.console.redaction.passwords import REDACTED, WORD_BREAK, is_password, joined
+from kactors.console.redaction.passwords import (
+    REDACTED,
+    WORD_BREAK,
+    is_password,
+    joined,
+    passwords_in,
+)
 
 _MARKUP: Final = r"(?s)(<style\b.*?</style>|<script\b.*?</script>|<[^<>]*>)"
 _STRING: Final = r'"(?:[^"\\\n]|\\.)*+"'
@@ -58,7 +64,8 @@ def _is_command(items: list[Any] | tuple[Any, ...]) -> bool:
     """Return whether a list may have a password that only the word before it gives away."""
     if not all(isinstance(item, str) and WORD_BREAK not in item for item in items):
         return False
-    return any(item.startswith("-") or item.upper() == "AUTH" for item in items)
+    has_option = any(item.startswith("-") or item.upper() == "AUTH" for item in items)
+    return has_option or any(passwords_in(joined(items)))
 
 
 def redact_document(text: str) -> str:

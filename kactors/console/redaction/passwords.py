@@ -95,6 +95,7 @@ _RULES: Final = (
     ),
     _Rule("://", r"https?://([\w-]{20,})@"),
     _Rule("://", r"\b(?:rediss?|nats)://([\w+%-]+)@", is_certain=False),
+    _Rule("sig", r"[?&;](?i:(?:x-\w+-)?sig(?:nature)?)=([^\s&\"'`<\\]+)", is_certain=False),
     _Rule("jdbc:oracle", r"jdbc:oracle:\w+:\w+/([^\s@]{1,200})@"),
     _Rule("@tcp( @unix(", r"\w:([^\s:\"'`]+)@(?:tcp|unix)\("),  # Go's driver for MySQL
     # Options, variables and settings.
@@ -131,7 +132,7 @@ _RULES: Final = (
     _Rule(
         "mongo sshpass cqlsh cypher-shell rabbitmqadmin login",
         r"\b(?:mongo(?:sh|dump|restore|export|import|stat)?|sshpass|cqlsh|cypher-shell|rabbitmqadmin"
-        rf"|(?:docker|podman|registry) login){_ARGUMENTS}-p{_GAP}(?!\d+:\d){_VALUE}",
+        rf"|(?:docker|podman|registry){_GAP}(?:{_QUOTE})?login){_ARGUMENTS}-p{_GAP}(?!\d+:\d){_VALUE}",
     ),
     _Rule("sqlcmd mosquitto_", rf"\b(?:sqlcmd|mosquitto_[a-z]+){_ARGUMENTS}-P{_GAP}{_VALUE}"),
     _Rule("ldap", rf"\bldap(?:search|whoami|add|modify){_ARGUMENTS}-w{_GAP}{_VALUE}"),
@@ -254,7 +255,7 @@ def _looks_generated(value: str) -> bool:
 
 def passwords_in(text: str) -> Iterator[str]:
     """Yield the passwords in a text."""
-    for start, end in _spans(text):
+    for start, end in password_spans(text):
         yield text[start:end]
 
 
@@ -262,7 +263,7 @@ def without_passwords(text: str) -> str:
     """Return a text in which `REDACTED` stands for each password."""
     pieces: list[str] = []
     done = 0
-    for start, end in sorted(_spans(text)):
+    for start, end in sorted(password_spans(text)):
         if start >= done:
             pieces += (text[done:start], REDACTED)
         done = max(done, end)
@@ -285,7 +286,8 @@ def decoded(text: str) -> str:
         return ""
 
 
-def _spans(text: str, encodings: int = _ENCODINGS_MAX) -> Iterator[tuple[int, int]]:
+def password_spans(text: str, encodings: int = _ENCODINGS_MAX) -> Iterator[tuple[int, int]]:
+    """Yield the start and the end of each password in a text; they may overlap."""
     lower = text.lower()
     for rule in _RULES if _any_hint().search(lower) else ():
         if any(hint in lower for hint in rule.hints.split()):
@@ -296,5 +298,5 @@ def _spans(text: str, encodings: int = _ENCODINGS_MAX) -> Iterator[tuple[int, in
                     yield match.span(group)
     for match in _compiled(_ENCODED).finditer(text) if encodings else ():
         plain = decoded(match[0])
-        if plain and any(_spans(plain, encodings - 1)):
+        if plain and any(password_spans(plain, encodings - 1)):
             yield match.span()

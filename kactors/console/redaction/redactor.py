@@ -10,13 +10,14 @@ Example:
 import json
 import re
 from base64 import b64encode
+from bisect import bisect_left
 from collections.abc import Iterator
 from html import escape
 from string import ascii_lowercase, digits
 from typing import Final
 from urllib.parse import quote, quote_plus
 
-from kactors.console.redaction.passwords import without_passwords
+from kactors.console.redaction.passwords import REDACTED, password_spans, without_passwords
 
 #: In free text, shorter values would match by accident.
 LENGTH_MIN: Final = 6
@@ -27,6 +28,9 @@ _MASKED: Final = re.compile(r"(<redacted[^<>]*>)")
 _AS_IN_GO: Final = {ord(letter): f"\\u{ord(letter):04x}" for letter in "<>&\u2028\u2029"}
 _IN_NAMES: Final = f"{ascii_lowercase}{digits}-"
 _NAME_MAX: Final = 253
+
+type _Replacements = list[tuple[int, int, str]]
+"""The start, the end and the new text of parts of a text, in their order."""
 
 
 class Redactor:
@@ -51,20 +55,34 @@ class Redactor:
 
     def mask(self, text: str) -> str:
         """Return a text without the known values, and without other passwords."""
+        if replacements := self._known_in(text):
+            # A known value may be the word that gives a password away, such as a program's name.
+            for start, end in password_spans(text):
+                _add_unless_covered(replacements, start, end, REDACTED)
+            text = _replaced(text, replacements)
+        return without_passwords(text)
+
+    def _known_in(self, text: str) -> _Replacements:
+        """Return the places of known values in a text, outside of what is redacted already."""
+        replacements: _Replacements = []
         # Each further quoting only adds backslashes, so a search without them finds any depth.
         # The second search is for values that are too short without their own backslashes.
         for ignored in ("\\", "") if "\\" in text else ("",):
             if self._may_have_value(text.replace(ignored, "")):
-                parts = _MASKED.split(text)
-                parts[::2] = ["".join(self._pieces(part, ignored)) for part in parts[::2]]
-                text = "".join(parts)
-        return without_passwords(text)
+                offset = 0
+                for number, part in enumerate(_MASKED.split(text)):
+                    found = () if number % 2 else self._occurrences(part, ignored)
+                    for start, end, name in found:
+                        mask = f"<redacted {name}>"
+                        _add_unless_covered(replacements, offset + start, offset + end, mask)
+                    offset += len(part)
+        return replacements
 
     def _may_have_value(self, text: str) -> bool:
         return len(self._names) > _FEW or any(beginning in text for beginning in self._names)
 
-    def _pieces(self, text: str, ignored: str) -> Iterator[str]:
-        """Yield the parts of a text between known values, and what replaces these."""
+    def _occurrences(self, text: str, ignored: str) -> Iterator[tuple[int, int, str]]:
+        """Yield the start, the end and the name of each known value in a text."""
         done, bare = 0, text.replace(ignored, "")
         places = [0, *(end for end, letter in enumerate(text, 1) if letter != ignored)]
         for index, start in enumerate(places):
@@ -74,9 +92,8 @@ class Redactor:
                 longest = max(matches, key=len, default="")
                 end = places[index + len(longest)]
                 if longest and not self._is_public(text, start, end):
-                    yield from (text[done:start], f"<redacted {names[longest]}>")
+                    yield start, end, names[longest]
                     done = end
-        yield text[done:]
 
     def _is_public(self, text: str, start: int, end: int) -> bool:
         """Return whether a value in a text is a name, or only a part of a name or of a number."""
@@ -88,6 +105,23 @@ class Redactor:
         if not value.strip(f"{digits}.") and (before[-1:].isdigit() or after[:1].isdigit()):
             return True
         return not self.public.isdisjoint((value, before + value + after))
+
+
+def _add_unless_covered(replacements: _Replacements, start: int, end: int, mask: str) -> None:
+    """Insert a replacement in its order, unless it overlaps another."""
+    index = bisect_left(replacements, (start,))
+    follows_previous = index == 0 or replacements[index - 1][1] <= start
+    precedes_next = index == len(replacements) or end <= replacements[index][0]
+    if follows_previous and precedes_next:
+        replacements.insert(index, (start, end, mask))
+
+
+def _replaced(text: str, replacements: _Replacements) -> str:
+    pieces, done = list[str](), 0
+    for start, end, mask in replacements:
+        pieces += (text[done:start], mask)
+        done = end
+    return "".join((*pieces, text[done:]))
 
 
 def _spellings(value: str) -> Iterator[str]:

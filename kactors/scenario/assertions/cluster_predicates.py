@@ -102,8 +102,16 @@ class Ready(Predicate):
         return f"{ready} of {wanted} pods of {self.name} are ready{image}{why and f'; {why}'}"
 
     def unmatched(self, view: View) -> str:
-        """Describe a workload that has never existed."""
-        return view.known.never_existed(self._kinds, self.namespace, self.name)
+        """Describe a workload that has never existed, or an image that nothing has had."""
+        if missing := view.known.never_existed(self._kinds, self.namespace, self.name):
+            return missing
+        if not self.image or self.image in view.known.images:
+            return ""
+        _, workload = self._workload(view)
+        containers = field(workload or {}, "spec", "template", "spec", "containers", default=())
+        if any(container.get("image") == self.image for container in containers):
+            return ""  # Its pods were never created, which is no mistake of the goal.
+        return f"no pod with the image `{self.image}`{did_you_mean(self.image, view.known.images)}"
 
     def explanation(self, view: View, records: Records) -> Explanation:
         """Explain the workload."""

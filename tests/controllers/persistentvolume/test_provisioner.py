@@ -27,7 +27,11 @@ ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
         ("kubernetes.io/gce-pd", "ReadWriteOnce", False, "pd.csi.storage.gke.io", ZONE),
         ("rancher.io/local-path", "ReadWriteOnce", True, None, HOST),
         ("topolvm.io", "ReadWriteOnce", True, "topolvm.io", HOST),
-        ("zfs.csi.openebs.io", "ReadWriteOnce", False, "zfs.csi.openebs.io", ZONE),
+        pytest.param(
+            *("zfs.csi.openebs.io", "ReadWriteOnce", False, "zfs.csi.openebs.io", ZONE),
+            marks=pytest.mark.filterwarnings("ignore::kactors.errors.UntestedWarning"),
+            id="a local volume that may move is a gap",
+        ),
         ("csi.example.com", "ReadWriteOnce ReadOnlyMany", True, "csi.example.com", ZONE),
         ("example.com/nfs", "ReadWriteOnce", False, None, None),
     ],
