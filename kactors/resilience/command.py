@@ -29,6 +29,7 @@ from kactors.errors import KactorsError
 from kactors.evidence.notice import Notice
 from kactors.resilience.check import Check
 from kactors.resilience.diagnosis.baseline import Baseline
+from kactors.resilience.diagnosis.limits import untested_limits
 from kactors.resilience.diagnosis.remarks import of_old_release
 from kactors.resilience.fixes.application_values import ApplicationValueSearch
 from kactors.resilience.fixes.value_search import ValueSearch
@@ -48,7 +49,7 @@ from kactors.resilience.report import page, text
 from kactors.resilience.report.event_files import event_files
 from kactors.resilience.report.result import Result
 from kactors.resilience.report.sarif import sarif
-from kactors.resilience.runs.events import CHANGES
+from kactors.resilience.runs.events import ALL_EVENTS, CHANGES
 from kactors.resilience.terms import Diagnosis
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.kustomizations import is_kustomization
@@ -171,6 +172,11 @@ def check_of(path: Path, new: Reading, earlier: Earlier, options: Mapping[str, A
         lifecycle = read_lifecycle(source.chart, new.options, source, old)
     diagnoses = [*lost_references(source, old), *earlier.diagnoses, *lifecycle.diagnoses]
     lifecycle = attrs.evolve(lifecycle, diagnoses=diagnoses, of_peers=earlier.of_peers)
+    asked = options["events"] or ALL_EVENTS
+    idle_limits = [
+        *untested_limits("--max-outage", options["max_outage"], asked),
+        *untested_limits("--max-lost", options["max_lost"], asked),
+    ]
     options = {**options, "namespace": new.namespace}
     if old is None:  # in a revision that lacks it, a release can only be upgraded to itself
         events = (ROLLOUT if event in CHANGES else event for event in options["events"])
@@ -199,7 +205,7 @@ def check_of(path: Path, new: Reading, earlier: Earlier, options: Mapping[str, A
         origins=origins,
         old_origins=old.origins if old else {},
         chart=search,
-        ignored=(*source.ignored, *unread, *of_old, *lifecycle.warnings),
+        ignored=(*source.ignored, *unread, *of_old, *lifecycle.warnings, *idle_limits),
         lifecycle=lifecycle,
         **chosen,
     )

@@ -33,6 +33,7 @@ lazy from kactors.api.manifest_folders import (
     folder_contents,
     warn_ignored,
 )
+lazy from kactors.scenario.charts.misspellings import misspelt_values
 lazy from kactors.scenario.charts.rendering import render_chart
 
 #: The name of a chart and a file in it. For a CRD, older versions of Helm 3 leave out the name.
@@ -161,8 +162,12 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
         InvalidScenario: a file is missing or malformed, or cannot be rendered.
     """
     if chart := chart_at(path):
-        source = render_chart(chart, options or ChartOptions())
-        if options and options.post_render:
+        options = options or ChartOptions()
+        source = render_chart(chart, options)
+        if options.earlier is None:  # the first rendering reports them
+            gaps = misspelt_values(chart, options, source.objects)
+            source = attrs.evolve(source, ignored=(*source.ignored, *gaps))
+        if options.post_render:
             return attrs.evolve(options.post_render(source), original=source)
         return source
     if is_kustomization(path):

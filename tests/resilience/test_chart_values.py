@@ -11,12 +11,12 @@ import yaml
 from click.testing import CliRunner
 
 from kactors.cli.main import main
-from kactors.resilience.fixes.chart_values import ChartValues
 from kactors.resilience.fixes.search import changed
 from kactors.resilience.fixes.value_search import ValueSearch, budget_goal, patch_goals
 from kactors.resilience.inputs.intake import take_in
 from kactors.resilience.patches import patch_of
 from kactors.resilience.report.wording import values_file
+from kactors.scenario.charts.values import ChartValues
 from kactors.scenario.manifest_files import read_source
 from kactors.scenario.manifest_rendering import ChartOptions
 from tests.resilience.releases import Web

@@ -1,12 +1,13 @@
 """The outages and lost calls that users accept with ``--max-outage`` and ``--max-lost``."""
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from math import inf
 
 import attrs
 
 from kactors.console.durations import parse_seconds
+from kactors.evidence.notice import Notice
 from kactors.resilience.inputs.release import Release
 from kactors.resilience.runs.events import ALL_EVENTS
 from kactors.scenario.errors import InvalidScenario
@@ -43,6 +44,29 @@ class Limits:
         return _most_specific(self.shares, label, event)
 
 
+def untested_limits(
+    option: str, settings: Iterable[str], events: Collection[str]
+) -> Iterator[Notice]:
+    """Yield a gap for each limit whose event is not among those that the user has chosen."""
+    for setting in settings:
+        _, event, text = _parts_of(setting)
+        if event in ALL_EVENTS and event not in events and text != "any":
+            message = (
+                f"{option} {setting} was not tested, because --event leaves out {event}: add "
+                f"--event {event}, or remove the limit"
+            )
+            yield Notice("ignored-input", message, input=f"{option} {setting}")
+
+
+def _parts_of(setting: str) -> tuple[str, str | None, str]:
+    """Return the workload, the event if there is one, and the value of a setting."""
+    subject, _, text = (part.strip() for part in setting.rpartition("="))
+    name, colon, event = subject.partition(":")
+    if colon:
+        return name, event, text
+    return ("", subject, text) if subject in ALL_EVENTS else (name, None, text)
+
+
 def _most_specific(limits: Mapping[Scope, float], label: str, event: str) -> float | None:
     scopes = ((label, event), (label, ""), ("", event), ("", ""))
     return next((limits[scope] for scope in scopes if scope in limits), None)
@@ -62,18 +86,15 @@ def _parse(
 ) -> dict[Scope, float]:
     limits = {}
     for setting in settings:
-        subject, _, text = (part.strip() for part in setting.rpartition("="))
-        name, colon, event = subject.partition(":")
-        if not colon and subject in ALL_EVENTS:
-            name, event = "", subject
+        name, event, text = _parts_of(setting)
         value = inf if text == "any" else parse_value(text)
         if value is None:
             raise InvalidScenario(f"{option} {setting}: give {wanted}, or 'any'")
         events = f"the events are {', '.join(ALL_EVENTS)}"
-        if colon and event not in ALL_EVENTS:
+        if event is not None and event not in ALL_EVENTS:
             raise InvalidScenario(f"{option} {setting}: there is no event {event!r}; {events}")
         try:
-            limits[release.workload(name).label if name else "", event] = value
+            limits[release.workload(name).label if name else "", event or ""] = value
         except InvalidScenario as problem:
             raise type(problem)(f"{option} {setting}: {problem}; {events}") from None
     return limits

@@ -15,6 +15,7 @@ from kactors.resilience.inputs.custom_resources import title_of
 from kactors.resilience.inputs.intake import Intake
 from kactors.resilience.inputs.lifecycle import ROLLOUT, UPGRADE
 from kactors.resilience.terms import Cause, Severity
+lazy from kactors.scenario.charts.misspellings import is_misspelt_value
 
 #: The case of a remark that a finding stands for, so that accepting that finding is enough.
 _DIAGNOSED: Final = "diagnosed"
@@ -23,11 +24,12 @@ _DIAGNOSED: Final = "diagnosed"
 def of_old_release(old: Iterable[Notice], new: Iterable[Notice]) -> Iterator[Notice]:
     """Yield what limits the test of an upgrade, among the remarks about reading the old release.
 
-    Its findings do not count, or no change could repair them.
+    Its findings do not count, or no change could repair them. Nor do values that its chart does
+    not read, which may be meant for the new one.
     """
     ids = {remark.id for remark in new}
     for remark in old:
-        if remark.kind != "finding" and remark.id not in ids:
+        if remark.kind != "finding" and remark.id not in ids and not is_misspelt_value(remark):
             yield remark.reworded(f"in the old release: {remark}")
 
 

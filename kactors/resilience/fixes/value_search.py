@@ -20,9 +20,9 @@ from kactors.api.objects import Object
 from kactors.controllers.deployment.rolling import limits_of
 from kactors.errors import KactorsError
 from kactors.resilience.diagnosis.causes import evicted_at_once
-from kactors.resilience.fixes.chart_values import ChartValues, Key, joined, parse_values, prefix_of
 from kactors.resilience.inputs.release import Identity, Release, Workload, identity_of
 from kactors.resilience.patches import Change
+from kactors.scenario.charts.values import ChartValues, Key, joined, parse_values, prefix_of
 from kactors.scenario.manifest_files import Origin, Source, leaves_of, origin_in, read_source
 from kactors.scenario.manifest_rendering import ChartOptions, RenderingLost, values_in
 from kactors.wire.yaml_writer import yaml_text

@@ -7,13 +7,13 @@ from typing import Final
 
 from kactors.console.plain_text import counted, listed
 from kactors.resilience.diagnosis.findings import Finding
-from kactors.resilience.fixes.chart_values import joined
 from kactors.resilience.patches import as_yaml
 from kactors.resilience.report.result import PLACEHOLDERS, Result
 from kactors.resilience.runs.events import ALL_EVENTS, LOSSES
 from kactors.resilience.runs.impact import Impact
 from kactors.resilience.runs.trial import Trial
 from kactors.resilience.terms import INSTALL, MISTAKE, Cause
+from kactors.scenario.charts.values import joined
 from kactors.scenario.manifest_files import texts_in
 
 LEGEND: Final = (

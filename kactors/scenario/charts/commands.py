@@ -177,16 +177,24 @@ def _settings_left(options: ChartOptions) -> Iterator[str]:
     """Yield the settings, without those that an override replaces; in helm they would win."""
     for setting in options.settings:
         for part in _NEXT_SETTING.split(setting) if options.overrides else [setting]:
-            keys = re.split(r"(?<!\\)\.", part.partition("=")[0].partition("[")[0])
-            if not any(_sets(values, keys) for values in options.overrides):
+            if not any(_sets(values, _key_of(part)) for values in options.overrides):
                 yield part
+
+
+def keys_set_by(settings: Sequence[str]) -> list[tuple[str, ...]]:
+    """Return the path of each value that ``--set`` gives, as far as the first list."""
+    return [_key_of(part) for setting in settings for part in _NEXT_SETTING.split(setting)]
+
+
+def _key_of(setting: str) -> tuple[str, ...]:
+    names = re.split(r"(?<!\\)\.", setting.partition("=")[0].partition("[")[0])
+    return tuple(name.replace("\\.", ".") for name in names)
 
 
 def _sets(values: Any, keys: Sequence[str]) -> bool:
     if not keys or not isinstance(values, Mapping):
         return True
-    key = keys[0].replace("\\.", ".")
-    return key in values and _sets(values[key], keys[1:])
+    return keys[0] in values and _sets(values[keys[0]], keys[1:])
 
 
 def _redactor_of(chart: Path, settings: Sequence[str], values: Sequence[str]) -> Redactor:

@@ -3,7 +3,7 @@
 import io
 import re
 import tarfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
@@ -17,6 +17,9 @@ Key = tuple[str, ...]
 """The path of a value, or of a file in a chart."""
 
 _MENTION: Final = re.compile(r"\.Values((?:\.\w+)+)")
+_MAIN_FILES: Final = ("*.yaml", "templates/**/*", "charts/*.tgz")
+#: Not those in hidden folders, since a chart may be the root of a Git repository.
+_ALL_FILES: Final = ("*", "[!.]*/**/*")
 
 
 @attrs.frozen
@@ -62,15 +65,28 @@ def prefix_of(template: Key) -> Key:
     return (template[1], *prefix_of(template[2:])) if template[:-2][:1] == ("charts",) else ()
 
 
-def _files(chart: Path) -> Iterator[tuple[Key, bytes]]:
-    for pattern in ("*.yaml", "templates/**/*", "charts/*.tgz"):
+def texts_of(chart: Path) -> Iterator[tuple[Key, str]]:
+    """Yield all files of a folder or an archive, also those of its packaged dependencies."""
+    files = _unpacked(chart.read_bytes()) if chart.is_file() else dict(_files(chart, _ALL_FILES))
+    return _texts_in(files)
+
+
+def _texts_in(files: Mapping[Key, bytes]) -> Iterator[tuple[Key, str]]:
+    for path, data in files.items():
+        if path[-2:-1] == ("charts",) and path[-1].endswith(".tgz"):
+            yield from _texts_in(_unpacked(data))
+        elif path:
+            yield path, data.decode(errors="replace")
+
+
+def _files(chart: Path, patterns: Sequence[str] = _MAIN_FILES) -> Iterator[tuple[Key, bytes]]:
+    for pattern in patterns:
         for file in filter(Path.is_file, sorted(chart.glob(pattern))):
             with suppress(OSError):  # then helm has ignored it, too
                 yield file.relative_to(chart).parts, file.read_bytes()
     for index in sorted(chart.glob("charts/*/Chart.yaml")):
-        yield from (
-            (("charts", index.parent.name, *key), data) for key, data in _files(index.parent)
-        )
+        for key, data in _files(index.parent, patterns):
+            yield ("charts", index.parent.name, *key), data
 
 
 def _unpacked(data: bytes) -> dict[Key, bytes]:
