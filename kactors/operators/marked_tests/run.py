@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from functools import partial
 from itertools import filterfalse
 from pathlib import Path
+from typing import Final
 
 import attrs
 import pytest
@@ -13,6 +14,7 @@ from _pytest.runner import runtestprotocol
 
 from kactors.evidence.notice import Notice, without_details
 from kactors.evidence.verdict import Coverage
+from kactors.faults.names import name_of
 from kactors.interpreter.preloading import installed_modules
 from kactors.operators.marked_tests.examples import fork_examples, has_examples
 from kactors.operators.scripted.cluster import Cluster, ProgramFails, Violated
@@ -25,7 +27,14 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.timeline import fault_spans
 from kactors.testing.sweeps.caller import Caller
 from kactors.testing.sweeps.causes import finding_of, parts_of
+from kactors.testing.sweeps.named_faults import missing_kinds, never_started
 lazy from kactors.operators.scripted.live import LiveCluster, live_cluster
+
+_HAS_NO_STORM: Final = "its marker has storm=None, so run it without --kactors-fault"
+_NOT_DRAWN: Final = (
+    "no seed had one, so raise --kactors-runs, give the marker a storm that has it, or leave it "
+    "out of --kactors-fault"
+)
 
 
 @attrs.define
@@ -38,6 +47,8 @@ class Running:
     with_report: bool
     aim: Aim
     command: str
+    #: The kinds of faults that ``--kactors-fault`` names.
+    named_kinds: tuple[str, ...] = attrs.field(default=(), kw_only=True)
     cluster: Cluster | None = None
     #: The facts of a hypothesis example, which has run in a copy of its own.
     facts: Facts | None = None
@@ -76,9 +87,21 @@ class Running:
             cluster.chance_seed,
             tuple(cluster.failed_calls.lines()),
             cluster.timeline.first_fault(faults.injectors),
-            cluster.coverage(),
+            self._coverage_of(cluster),
             any(span.has_struck for one in faults.injectors for span in fault_spans(one, clock)),
         )
+
+    def _coverage_of(self, cluster: Cluster) -> Coverage:
+        """Return what the run has tested; a named kind of fault is a gap unless some run has it."""
+        spans = (span for injector in cluster.faults.injectors for span in injector.spans())
+        started = {name_of(type(span.fault)) for span in spans}
+        reason = _HAS_NO_STORM if self.options.storm is None else _NOT_DRAWN
+        gaps = {
+            f"kind {name}": never_started(name, reason)
+            for name in missing_kinds(self.named_kinds, started)
+        }
+        coverage = cluster.coverage()
+        return attrs.evolve(coverage, untested={**coverage.untested, **gaps})
 
 
 CURRENT: list[Running] = []
@@ -101,7 +124,10 @@ def run_once(
         aim: the record of the run without faults.
     """
     before = tuple(sys.modules)
-    running = Running(environment, options, replay, with_report, aim, caller.command(replay))
+    command = caller.command(replay)
+    running = Running(
+        environment, options, replay, with_report, aim, command, named_kinds=caller.faults
+    )
     CURRENT[:] = [running]
     if not has_examples(item):  # each example is finished in its own copy
         item.runtest = partial(_call_and_finish, item.runtest, running)  # type: ignore[method-assign]  # only in this copy, and before the teardown

@@ -10,6 +10,7 @@ from urllib.parse import quote, unquote
 
 import attrs
 
+from kactors.console.plain_text import listed
 from kactors.errors import KactorsError
 from kactors.faults import Bounce, Clog, Cut, Fault, For, Kill, Point, Reboot, Reset, Stop, When
 from kactors.faults.names import name_of
@@ -24,6 +25,22 @@ PARTIAL: Final = "bounce-partly"
 _DOWN_S: Final = 1.0
 _ALIKE_IN_RECOVERY: Final = 3
 _BY_NAME: Final = {name_of(kind): kind for kind in SWEEP_KINDS} | {PARTIAL: Bounce}
+#: The point that each kind of fault needs, for users; see `Targets`.
+NEEDS: Final = {
+    "bounce": "a message or a change of a file on one of the `hosts`",
+    "kill": "a message or a change of a file on one of the `hosts`",
+    "reset": "a send over TCP between two hosts",
+    "cut": "a message between two hosts",
+    "stop": "a message on one of the `hosts`",
+    "reboot": "a message on one of the `hosts` that has a program, or an actor with `on_stop`",
+}
+
+
+def why_not_offered(name: str) -> str:
+    """Return why a sweep has no fault that ``--kactors-fault`` names, and what to change."""
+    if name in NEEDS or name == "crash":
+        return "the sweep's `kinds` lack it, so add it there, or leave it out of --kactors-fault"
+    return f"a sweep has only {listed(NEEDS, len(NEEDS))}, so leave it out of --kactors-fault"
 
 
 class Aim(NamedTuple):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from itertools import dropwhile
 from typing import Final, NamedTuple
 
 from kactors.console.plain_text import listed
@@ -18,6 +19,26 @@ lazy from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 _STATUS: Final = re.compile(rb"HTTP/1\.\d (?!100)(\d{3})")
 _HTTP_ERRORS: Final = 400
+_WRITE: Final = re.compile(rb"(POST|PUT|PATCH|DELETE) \S")
+#: These redirections ask for the same request at another place, so it has not been carried out.
+_ELSEWHERE: Final = (307, 308)
+_NOT_FOUND: Final = 404
+
+
+class _Write(NamedTuple):
+    """A request of HTTP whose method writes, with the status of its answer."""
+
+    method: str
+    target: str
+    status: int
+
+    @property
+    def is_accepted(self) -> bool:
+        return self.status < _HTTP_ERRORS and self.status not in _ELSEWHERE
+
+    @property
+    def deletes_nothing(self) -> bool:
+        return self.method == "DELETE" and self.status == _NOT_FOUND
 
 
 class Attempts:
@@ -34,6 +55,9 @@ class Attempts:
         self._targets: set[str] = set()
         #: The lowest status of HTTP that each connection has brought.
         self._statuses: dict[Endpoint, int] = {}
+        #: The method of the write whose answer each connection waits for.
+        self._methods: dict[Endpoint, str] = {}
+        self._writes: list[_Write] = []
         self._has_delivered = self._is_stopped = False
         #: Where the client's last datagram has just arrived, and how many were received before.
         self._arrival: tuple[TcpStack, int] | None = None
@@ -61,6 +85,18 @@ class Attempts:
             return tuple(sorted(set(answers)))
         return tuple(sorted(self._targets | {end.target for end in self._connections}))
 
+    def refused_writes(self) -> tuple[str, ...]:
+        """Describe each method of HTTP that writes, and whose requests were all refused."""
+        accepted = {write.method for write in self._writes if write.is_accepted}
+        writes = self._writes
+        if accepted:  # a workload may begin by deleting what does not exist yet
+            writes = list(dropwhile(lambda write: write.deletes_nothing, writes))
+        answers: dict[str, set[str]] = {}
+        for method, target, status in writes:
+            if method not in accepted:
+                answers.setdefault(method, set()).add(f"{target} answered {status}")
+        return tuple(f"each {method} ({listed(sorted(seen))})" for method, seen in answers.items())
+
     def _note_unknown_name(self, host: str, name: str) -> None:
         if host == CLIENT and not self._is_stopped:
             self._targets.add(f"the unknown host {name}")
@@ -75,10 +111,11 @@ class Attempts:
             self._arrival = stack, stack.datagrams
         elif kind == "delivery" and endpoint is not None and host == CLIENT != peer:
             if isinstance(subject, bytes) and (line := _STATUS.match(subject)):
-                status = int(line[1])
-                self._statuses[endpoint] = min(status, self._statuses.get(endpoint, status))
+                self._note_status(endpoint, int(line[1]))
         elif kind == "delivery" and endpoint is not None and peer == CLIENT:
             self._connections[endpoint.peer] = None  # the setup may have opened it
+            if isinstance(subject, bytes) and (line := _WRITE.match(subject)):
+                self._methods[endpoint.peer] = line[1].decode()
         elif kind == "delivery" and peer == CLIENT:
             self._has_delivered |= not isinstance(subject, Envelope) or self._exists(subject.target)
         elif kind == "connect" and host == CLIENT:
@@ -89,6 +126,11 @@ class Attempts:
                 self._targets.add(f"the actor {subject.target}")
             elif channel == "udp":
                 self._targets.add(f"{peer} over UDP")
+
+    def _note_status(self, end: Endpoint, status: int) -> None:
+        self._statuses[end] = min(status, self._statuses.get(end, status))
+        if method := self._methods.pop(end, ""):
+            self._writes.append(_Write(method, end.target, status))
 
     def _note_reception(self) -> None:
         """Find out whether a socket has taken the datagram, which is known only after its point."""

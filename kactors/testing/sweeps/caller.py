@@ -6,6 +6,7 @@ import warnings
 from collections.abc import Callable, Iterable
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 import attrs
 
@@ -21,9 +22,15 @@ from kactors.search.pytest_runs import Token, TokenSource, save_files
 from kactors.search.replay_file import source_text
 from kactors.testing.sweeps.calls import origin_of
 from kactors.testing.sweeps.causes import Causes
+from kactors.testing.sweeps.named_faults import missing_kinds, never_started
 lazy from kactors.runtime.sim.timing import TimingName
 lazy from kactors.search.runner import Runner
 lazy from kactors.testing.sweeps.report import Report
+
+_HAS_NO_FAULTS: Final = (
+    "only sweeps and tests with the marker `kactors` search faults, so run this test without "
+    "--kactors-fault"
+)
 
 
 class MissingEvidence(KactorsError):
@@ -49,6 +56,11 @@ def with_note(error: BaseException, note: str) -> BaseException:
         text = f"the test has exited, with {origin_of(error)}"
         error = AssertionError(text).with_traceback(error.__traceback__)
     error.add_note(f"\n{note}")
+    return without_own_frames(error)
+
+
+def without_own_frames(error: BaseException) -> BaseException:
+    """Return an error whose traceback begins in the user's code, and has no frame of kactors."""
     first = error.__traceback__
     while first is not None and not is_users(first.tb_frame):
         first = first.tb_next
@@ -75,6 +87,8 @@ class Caller:
         replay: the text of a `Token`, if only that run is wanted.
         sweeps: the number of those that it has begun.
         awaits_replay: whether all of them were left out, because the replay is of a later one.
+        kinds_tried: the names of the kinds of faults that have struck in its sweeps.
+        why_untried: for the other `faults`, what its latest sweep advises.
         on_search: called when a search or a replay begins, which uses the options.
         on_found: called at once with each finding that is not accepted.
         on_verdict: called with the findings of each search.
@@ -98,6 +112,8 @@ class Caller:
     keep_going: bool = False
     sweeps: int = 0
     awaits_replay: bool = False
+    kinds_tried: set[str] = attrs.field(factory=set)
+    why_untried: dict[str, str] = attrs.field(factory=dict)
     on_search: Callable[[], object] = lambda: None
     on_found: Callable[[Notice], object] = lambda _: None
     on_verdict: Callable[[Judgement], object] = lambda _: None
@@ -181,13 +197,32 @@ class Caller:
             self.on_interrupt()
         return judgement
 
+    def note_kinds(self, tried: Iterable[str], why_untried: Callable[[str], str]) -> None:
+        """Record the kinds of faults that a sweep has tried, and its advice for the others."""
+        self.kinds_tried.update(tried)
+        self.why_untried.update((name, why_untried(name)) for name in self.faults)
+
+    def fault_gaps(self) -> tuple[Notice, ...]:
+        """Return a gap for each of the `faults` that no search of the test has had so far."""
+        return tuple(
+            never_started(name, self.why_untried.get(name, _HAS_NO_FAULTS))
+            for name in missing_kinds(self.faults, self.kinds_tried)
+        )
+
     def finish(self) -> None:
-        """Raise `MissingEvidence` if the test has ended without the sweep of the replay."""
+        """Report what the options ask for, and none of the searches of the test has done.
+
+        Raises:
+            MissingEvidence: the test has ended without the sweep of the replay.
+        """
         __tracebackhide__ = True
         if self.awaits_replay:
             raise MissingEvidence(
                 self.judge(Coverage(evidence=(replay_evidence(has_struck=False),)))
             )
+        if not self.replay:
+            for gap in self.fault_gaps():
+                warnings.warn(gap, UntestedWarning, stacklevel=1)
 
     def annotated(
         self, error: BaseException, name: str, token: Token, report: Report, heading: str = ""

@@ -44,6 +44,7 @@ _OnEnd = Callable[[BaseException | None], None]
 
 def refuse_generator(part: str, function: object) -> None:
     """Raise `KactorsError` for a generator function, whose call would run none of its code."""
+    __tracebackhide__ = True
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         raise KactorsError(f"the {part} is a generator, and would never run: remove its `yield`")
 

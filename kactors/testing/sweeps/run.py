@@ -102,8 +102,9 @@ class Outcome:
         events: the events before the check.
         is_checked: whether the run has got as far as its check, or the test has none.
         unreached: the targets that the workload has tried, if it has reached none of them. Only a
-            run without faults has this field and the next three.
-        outputs: if there are unreached targets, the last lines of each program, which may say why.
+            run without faults has this field and the next four.
+        refused_writes: the methods of HTTP that write, and with which it has had no success.
+        outputs: with either of these, the last lines of each program, which may say why.
         refusals: the ports of hosts that have refused all connections of a caller.
         unused_servers: the hosts that listen, but that nobody has contacted.
         check_events: the events from the beginning of the check on.
@@ -118,6 +119,7 @@ class Outcome:
     events: tuple[Event, ...] = ()
     is_checked: bool = True
     unreached: tuple[str, ...] = ()
+    refused_writes: tuple[str, ...] = ()
     outputs: tuple[str, ...] = ()
     refusals: tuple[Refusal, ...] = ()
     unused_servers: tuple[str, ...] = ()
@@ -196,11 +198,13 @@ class Run:
         if self._gave_up and is_checked:
             self._gave_up = self._gave_up.in_case("checked")
         unreached: tuple[str, ...] = ()
+        refused_writes: tuple[str, ...] = ()
         refusals: tuple[Refusal, ...] = ()
         unused_servers: tuple[str, ...] = ()
         if self._observers is not None:
             attempts, contacts = self._observers
             unreached, refusals = attempts.unreached(), contacts.refusals
+            refused_writes = attempts.refused_writes()
             # A workload that takes the world can start programs on other hosts instead of calling
             # them, so it need not contact anybody.
             if "world" not in signature(self._test.workload).parameters:
@@ -208,6 +212,7 @@ class Run:
                     untested += (Notice("workload-idle", _IDLE),)
                 elif not unreached:  # otherwise one message covers all servers
                     unused_servers = contacts.unused_servers
+        suspects = self._programs if unreached or refused_writes else ()
         return Outcome(
             failures=tuple(failures),
             background=tuple(background),
@@ -218,7 +223,8 @@ class Run:
             events=before,
             is_checked=is_checked,
             unreached=unreached,
-            outputs=tuple(filter(None, map(last_lines, self._programs))) if unreached else (),
+            refused_writes=refused_writes,
+            outputs=tuple(filter(None, map(last_lines, suspects))),
             refusals=refusals,
             unused_servers=unused_servers,
             check_events=events[len(before) :],

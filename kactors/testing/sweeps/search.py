@@ -22,7 +22,17 @@ from kactors.evidence.verdict import Coverage, Evidence
 from kactors.forks.forked_process import Death
 from kactors.runtime.clock import NANOSECONDS
 from kactors.search.runner import Group, Runner
-from kactors.testing.sweeps.aims import OF_LINKS, Aim, Targets, Trial, in_turns, recovery_of
+from kactors.testing.sweeps.aims import (
+    NEEDS,
+    OF_LINKS,
+    Aim,
+    Targets,
+    Trial,
+    in_turns,
+    recovery_of,
+    why_not_offered,
+)
+from kactors.testing.sweeps.named_faults import missing_kinds, never_started
 from kactors.testing.sweeps.order import Order, order_of
 from kactors.testing.sweeps.report import Failure, strike_of
 from kactors.testing.sweeps.run import LATE_WORK_S, Outcome, Run
@@ -112,7 +122,16 @@ class Runs:
 
     def calm(self, look: Callable[[World], Targets]) -> tuple[Targets, Outcome]:
         """Warm up; return the targets that a function finds, and the run without faults."""
-        result = self.start.warm_up(lambda world: (look(world), self.outcome((), world)))
+
+        def run(world: World) -> tuple[Targets, Outcome] | KactorsError:
+            try:
+                targets = look(world)
+            except KactorsError as mistake:  # if it were raised, it would get the fork's traceback
+                return mistake
+            return targets, self.outcome((), world)
+
+        if isinstance(result := self.start.warm_up(run), KactorsError):
+            raise result
         self.is_warm = True
         return _alive(result)
 
@@ -177,16 +196,25 @@ class Sweep:
 
     Args:
         wants_all: whether faults outside of the core that are left untried give a warning.
+        named: the kinds of faults that are a gap if the sweep tries none of them.
 
     Attributes:
         causes: those of its failures, each with the faults and the failure of one run.
         outputs: the last lines of each program, if the workload has had no success.
     """
 
-    def __init__(self, runs: Runs, runner: Runner, caller: Caller, *, wants_all: bool) -> None:
+    def __init__(
+        self,
+        runs: Runs,
+        runner: Runner,
+        caller: Caller,
+        *,
+        wants_all: bool,
+        named: Sequence[str] = (),
+    ) -> None:
         self.causes = caller.causes()
         self.outputs: tuple[str, ...] = ()
-        self._wants_all = wants_all
+        self._wants_all, self._named = wants_all, named
         self._runs, self._runner, self._caller, self._most = runs, runner, caller, caller.runs
         self._targets = Targets((), (), (), ())
         self._points: list[Event] = []
@@ -199,7 +227,7 @@ class Sweep:
         self._gave_up: dict[Notice, list[Trial]] = {}
         self._warnings: dict[str, Notice] = {}
         self._unchecked = 0
-        self._unreached: tuple[str, ...] = ()
+        self._lack_of_success = ""
         self._left_out: list[Notice] = []
         self._has_begun = False
 
@@ -209,11 +237,7 @@ class Sweep:
         if calm.failures or self.causes.ends_search:
             return
         self._warnings = {warning.id: warning for warning in calm.warnings}
-        reasons = {one.target: one.reason for one in calm.refusals if one.caller == CLIENT}
-        self._unreached = tuple(
-            f"{target} (connection refused: {reasons[target]})" if target in reasons else target
-            for target in calm.unreached
-        )
+        self._lack_of_success = _lack_of_success(calm)
         if self._caller.judge(Coverage(evidence=self._workload_evidence())).verdict != "held":
             self.outputs = calm.outputs
             return  # the core may take long, and could not make up for that
@@ -344,8 +368,8 @@ class Sweep:
             )
         elif not self._singles:
             reason = (
-                f"no fault fits the workload: give the sweep more `kinds`, or other `hosts` than "
-                f"{CLIENT}"
+                f"no fault fits the workload: give {self._source_of_kinds} more kinds of faults, "
+                f"or the sweep other `hosts` than {CLIENT}"
             )
         else:
             reason = f"the sweep {result}. If a limit has ended it, raise {_LIMITS}"
@@ -360,16 +384,12 @@ class Sweep:
 
     def _workload_evidence(self) -> tuple[Evidence, ...]:
         """Return the evidence that the workload does what it would do on real machines."""
-        unreached = (
-            "the workload had no success even without faults: "
-            f"it failed with {listed(self._unreached)}. "
-            "Check its addresses, and that the setup starts the services"
-        )
+        lack = self._lack_of_success
         # A function cannot get a real process, and may have taken the refusal for a fault.
         warnings = self._warnings.values()
         refusal = next((one for one in warnings if one.fields.get("feature") == "refusal"), "")
         return (
-            Evidence("operation-acknowledged", unreached, not self._unreached, can_be_waived=True),
+            Evidence("operation-acknowledged", lack, not lack, can_be_waived=True),
             Evidence("nothing-refused", refusal, not refusal, can_be_waived=True),
         )
 
@@ -389,10 +409,33 @@ class Sweep:
             warnings=(*self._untested(left), *self._warnings.values()),
         )
 
+    @property
+    def kinds_tried(self) -> set[str]:
+        """The names of the kinds of faults that have struck."""
+        return {aim.class_name for aims in self._tried for aim in aims}
+
+    @property
+    def _source_of_kinds(self) -> str:
+        return "--kactors-fault" if self._caller.faults else "`kinds`"
+
+    def why_untried(self, name: str) -> str:
+        """Return why no fault of a kind has struck, and what to change."""
+        if name not in self._targets.kinds:
+            return why_not_offered(name)
+        if any(trial.aims[0].class_name == name for trial in self._singles):
+            return f"no run got as far as one, so raise or remove {_LIMITS}"
+        return (
+            f"it needs {NEEDS[name]}, so let the workload have one, or leave the fault out of "
+            f"{self._source_of_kinds}"
+        )
+
     def _untested(self, left: list[Trial]) -> Iterator[Notice]:
         aims = [trial.aims[0] for trial in self._singles]
         struck = {aim.victim for aim in aims} | {aim.peer for aim in aims if aim.fault in OF_LINKS}
         yield from self._left_out
+        if self._has_begun:
+            for name in missing_kinds(self._named, self.kinds_tried):
+                yield never_started(name, self.why_untried(name))
         named = {warning.fields["host"] for warning in self._left_out}
         for host in self._targets.victims:
             if aims and host not in struck and host not in named:
@@ -457,6 +500,26 @@ class Sweep:
         token = self._runs.test.token(trial.aims)
         option = f"--kactors-replay={token}" if self._caller.test else f'replay="{token}"'
         return f"For example when {strike}; to replay it, pass {option}"
+
+
+def _lack_of_success(calm: Outcome) -> str:
+    """Return what the workload has not achieved in the run without faults; empty if nothing."""
+    if calm.unreached:
+        reasons = {one.target: one.reason for one in calm.refusals if one.caller == CLIENT}
+        targets = (
+            f"{target} (connection refused: {reasons[target]})" if target in reasons else target
+            for target in calm.unreached
+        )
+        return (
+            f"the workload had no success even without faults: it failed with {listed(targets)}. "
+            "Check its addresses, and that the setup starts the services"
+        )
+    if calm.refused_writes:
+        return (
+            f"{listed(calm.refused_writes)} of the workload was refused even without faults. "
+            "Check the paths, the credentials and the bodies of these requests"
+        )
+    return ""
 
 
 def _servers_left_out(outcome: Outcome, targets: Targets) -> Iterator[Notice]:

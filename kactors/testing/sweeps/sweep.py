@@ -5,25 +5,33 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
+from difflib import get_close_matches
 from functools import partial
 from math import inf
+from traceback import walk_tb
 from typing import Any, Final, NamedTuple
 
 from kactors.console.plain_text import listed
 from kactors.errors import KactorsError
-from kactors.evidence.verdict import Coverage
+from kactors.evidence.verdict import Coverage, Evidence
 from kactors.faults import Fault
 from kactors.faults.checks import is_number
 from kactors.faults.names import name_of
 from kactors.programs.errors import NeedsProcess
+from kactors.runtime.frames import is_users
 from kactors.search.dask_workers import DaskWorkers
 from kactors.search.overruns import in_time
 from kactors.search.pytest_runs import Token
 from kactors.search.runner import Runner
 from kactors.system import platforms
 from kactors.system.signals import no_lost_ctrl_c
-from kactors.testing.sweeps.aims import SWEEP_KINDS, Aim, Targets
-from kactors.testing.sweeps.caller import Caller, replay_evidence
+from kactors.testing.sweeps.aims import SWEEP_KINDS, Aim, Targets, why_not_offered
+from kactors.testing.sweeps.caller import (
+    Caller,
+    MissingEvidence,
+    replay_evidence,
+    without_own_frames,
+)
 from kactors.testing.sweeps.calls import is_skip, refuse_generator, wanted_parameters
 from kactors.testing.sweeps.report import Failure, report_of
 from kactors.testing.sweeps.run import Outcome, Run
@@ -34,6 +42,8 @@ lazy from kactors.actors import World
 
 _REST_S: Final = 60.0
 """The real time for the faults after the core, if no limit is given."""
+_SIMILAR: Final = 0.5
+"""The least likeness of a host that is suggested; it is that of two swapped letters alone."""
 
 
 def sweep(
@@ -64,7 +74,8 @@ def sweep(
             check that takes its result is not made, which is a gap.
         check: asserts what must hold after the faults; it may take the workload's result.
         hosts: those that get faults; by default all but ``client``.
-        kinds: the classes of the faults, of `SWEEP_KINDS`.
+        kinds: the classes of the faults, of `SWEEP_KINDS`. One that you name, and that fits no
+            point, is a gap.
         stall: the virtual seconds for which a host stands still or a link fails. Make them longer
             than your timeouts and leases.
         settle: the virtual seconds between the end of the workload and all faults, and the check.
@@ -121,12 +132,15 @@ def sweep(
             caller.display.say(f"Sweep {caller.sweeps} was left out of the replay.")
             return None
     test = Test(setup, workload, check, caller.seed, stall, settle, timeout, caller.sweeps)
-    targets = partial(_targets, _listed_hosts(hosts), _names_of(kinds, caller.faults))
+    names = _chosen(_names_of(kinds), caller, is_replay=token is not None)
+    targets = partial(_targets, _listed_hosts(hosts), names)
     jobs = DaskWorkers.at(engine) if engine else caller.jobs or platforms.usable_cores()
     runner = Runner(jobs=jobs, display=caller.display, forks=True, names_uncounted=False)
     runner.limit(limit := caller.max_time_s or max_time)
     has_limit = limit is not None or caller.runs is not None
-    extent = _Extent(second_faults and not core_only, core_only, has_limit)
+    # Those of --kactors-fault are judged at the end of the test, which may have several sweeps.
+    named = () if kinds is SWEEP_KINDS or caller.faults else tuple(names)
+    extent = _Extent(second_faults and not core_only, core_only, has_limit, named)
     aims: tuple[Aim, ...] = ()
     if token is not None:
         test, aims = test.replaying(token)
@@ -143,6 +157,16 @@ def sweep(
             if test.real_processes.issuperset(need.programs):
                 raise
             test = test.with_processes(need.programs, named=runs.is_warm)
+        except Exception as error:
+            if _is_users_mistake(error):
+                without_own_frames(error)
+            raise
+
+
+def _is_users_mistake(error: Exception) -> bool:
+    """Return whether the frames of kactors say nothing about an error, unlike about its own bug."""
+    frames = (frame for frame, _ in walk_tb(error.__traceback__))
+    return isinstance(error, KactorsError) or any(map(is_users, frames))
 
 
 class _Extent(NamedTuple):
@@ -151,6 +175,7 @@ class _Extent(NamedTuple):
     second_faults: bool
     core_only: bool
     has_limit: bool
+    named_kinds: tuple[str, ...]
 
 
 def _search(
@@ -158,7 +183,8 @@ def _search(
 ) -> SweepResult:
     """Make the runs of a sweep, and return its result or raise its failures."""
     __tracebackhide__ = True
-    search = Sweep(runs, runner, caller, wants_all=extent.has_limit and not extent.core_only)
+    wants_all = extent.has_limit and not extent.core_only
+    search = Sweep(runs, runner, caller, wants_all=wants_all, named=extent.named_kinds)
     if not extent.has_limit:  # a sweep that begins again may have got past its core
         runner.until = inf
     with in_time(runner, "the run without faults"):
@@ -177,6 +203,7 @@ def _search(
     ]
     if caller.test:  # a script has no option for ids
         reports += search.causes.summaries()
+    caller.note_kinds(search.kinds_tried, search.why_untried)
     result = search.result()
     summary = "\n".join((f"The sweep {result}.", *search.outputs))
     if caller.conclude(runner, summary, search.coverage(), search.causes.findings).findings:
@@ -187,6 +214,7 @@ def _search(
 def _check_functions(
     setup: object, workload: Callable[..., Any], check: Callable[..., Any] | None
 ) -> None:
+    __tracebackhide__ = True
     functions = {"setup": setup, "workload": workload}
     if check is not None:
         functions["check"] = check
@@ -212,14 +240,33 @@ def _check_functions(
         )
 
 
-def _names_of(kinds: Sequence[type[Fault]], chosen: Sequence[str]) -> list[str]:
-    """Return the names of those kinds that the command line has chosen, if it has."""
+def _names_of(kinds: Sequence[type[Fault]]) -> list[str]:
+    __tracebackhide__ = True
+    if isinstance(kinds, str) or not isinstance(kinds, Iterable):
+        raise KactorsError("`kinds` is not a list: give classes of faults, as in kinds=[Kill]")
     offered = listed((kind.__name__ for kind in SWEEP_KINDS), len(SWEEP_KINDS))
     if unknown := [getattr(kind, "__name__", kind) for kind in kinds if kind not in SWEEP_KINDS]:
         raise KactorsError(f"a sweep has no fault {listed(unknown)}: give the classes {offered}")
-    if not (names := [name for name in map(name_of, kinds) if not chosen or name in chosen]):
+    if not (names := list(map(name_of, kinds))):
         raise KactorsError(f"no kind of fault is left for the sweep: choose among {offered}")
     return names
+
+
+def _chosen(names: list[str], caller: Caller, *, is_replay: bool) -> list[str]:
+    """Return the names of those kinds that the command line has chosen, if it has.
+
+    Raises:
+        MissingEvidence: it has chosen none of them.
+    """
+    __tracebackhide__ = True
+    if is_replay or not caller.faults:
+        return names
+    if chosen := [name for name in names if name in caller.faults]:
+        return chosen
+    caller.note_kinds((), why_not_offered)
+    lack = f"no fault took effect; --kactors-fault names none of {listed(names, len(names))}"
+    evidence = Evidence("fault-took-effect", lack, observed=False)
+    raise MissingEvidence(caller.judge(Coverage(limits=caller.fault_gaps(), evidence=(evidence,))))
 
 
 def _listed_hosts(hosts: Iterable[str] | None) -> list[str] | None:
@@ -232,14 +279,26 @@ def _targets(hosts: list[str] | None, kinds: list[str], world: World) -> Targets
     victims = others = [name for name in world.hosts if name != CLIENT]
     if hosts is not None:
         victims = [*map(world.host_name, hosts)]
-    if unknown := [name for name in victims if name not in others]:
-        raise KactorsError(f"{listed(unknown)} cannot get faults: name {listed(others, 10)}")
+    for name in victims:
+        if name == CLIENT:
+            raise KactorsError(
+                f"{CLIENT} cannot get faults, because it runs the workload: leave it out of `hosts`"
+            )
+        if name not in others:
+            raise KactorsError(_no_such_host(name, others))
     if odd := [name for name in world.hosts if set(name) & set("*?[/")]:
         raise KactorsError(f"faults take {listed(odd)} for a pattern: use no * ? [ / in host names")
     with_shutdown = [
         name for name, host in world.hosts.items() if host.programs or host.needs_shutdown()
     ]
     return Targets(kinds, list(world.hosts), victims, with_shutdown)
+
+
+def _no_such_host(name: str, hosts: list[str]) -> str:
+    close = get_close_matches(name, hosts, n=1, cutoff=_SIMILAR)
+    hint = f" (did you mean {close[0]!r}?)" if close else ""
+    known = listed(hosts, 10) if hosts else "none"
+    return f"`hosts` names {name!r}, but there is no such host{hint}; the setup adds {known}"
 
 
 def _report(

@@ -784,7 +784,8 @@ def test_a_sweep_on_dask_has_the_same_result(tmp_path):
         ({"workload": ledger.check}, "the workload has the parameter 'acknowledged'"),
         ({"check": lambda: (yield)}, "the check is a generator"),
         ({"check": ledger.answer}, "the check has the parameters bug, client and file"),
-        pytest.param({"hosts": ["legder"]}, "legder cannot get faults: name ledger", marks=slow),
+        ({"kinds": Kill}, "`kinds` is not a list"),
+        pytest.param({"hosts": ["legder"]}, r"no such host \(did you mean 'ledger'", marks=slow),
     ],
 )
 def test_an_invalid_argument_is_named(options, words):

@@ -346,6 +346,49 @@ def test_a_workload_that_gets_only_errors_of_http_reaches_no_service(statuses, u
     assert Run(test, (), test.new_world()).outcome().unreached == unreached
 
 
+@pytest.mark.parametrize(
+    ("exchanges", "refused"),
+    [
+        ("GET 200, PUT 401, PUT 404", ("each PUT (web:80 answered 401 and web:80 answered 404)",)),
+        ("POST 200, PUT 307, GET 200", ("each PUT (web:80 answered 307)",)),
+        ("PUT 201, DELETE 404", ("each DELETE (web:80 answered 404)",)),
+        ("GET 200, DELETE 404", ("each DELETE (web:80 answered 404)",)),
+        ("PUT 401, PUT 201, PUT 409", ()),
+        ("GET 404, POST 303", ()),
+        ("DELETE 404, PUT 201", ()),
+    ],
+)
+def test_each_method_of_http_that_writes_needs_a_success(exchanges, refused):
+    methods, statuses = zip(*map(bytes.split, exchanges.encode().split(b", ")), strict=True)
+
+    def serve():
+        with socket.create_server(("0.0.0.0", 80)) as listener, listener.accept()[0] as client:
+            for status in statuses:
+                client.recv(99)
+                client.send(b"HTTP/1.1 %b \r\n\r\n" % status)
+
+    def workload():
+        with socket.create_connection(("web", 80)) as web:
+            for method in methods:
+                web.send(b"%b /a HTTP/1.1\r\n\r\n" % method)
+                web.recv(99)
+
+    def setup(world):
+        world.add_host("web").run_program(serve)
+
+    test = SweptTest(setup, workload, None, 0, 5, 1, 60, 1)
+
+    assert Run(test, (), test.new_world()).outcome().refused_writes == refused
+
+
+def test_refused_writes_make_a_sweep_inconclusive_until_that_is_accepted():
+    calm = Outcome(events=POINTS, refused_writes=("each PUT (db:80 answered 401)",))
+    waiver = Acceptance.of(["missing-evidence:operation-acknowledged"])
+
+    assert "each PUT (db:80 answered 401) of the workload" in swept([CALM, CALM], calm).reason
+    assert swept([CALM, CALM], calm, waiver).verdict == "held"
+
+
 def test_a_workload_that_tries_nothing_is_a_gap_unless_it_gets_the_world():
     def warnings_of(workload):
         test = SweptTest(partial(ledger.setup, ""), workload, None, 0, 5, 1, 60, 1)
