@@ -201,7 +201,7 @@ def test_of_random_faults_only_what_never_had_an_effect_is_reported():
     ("drawn", "kind"),
     [
         (lambda **times: Isolate("idle", **times), "warning"),
-        (lambda **times: KillActor("b/jurnal", start=times["start"]), "gap"),
+        (lambda **times: KillActor("b/jrnal", start=times["start"]), "gap"),
         (lambda **times: Drop(Messages("no.such.tag"), **times), "gap"),
     ],
     ids=["a host without traffic", "a misspelt actor", "a misspelt tag"],
@@ -282,7 +282,7 @@ def test_a_hunt_in_a_subject_reports_the_faults_that_never_started():
     assert hunted(struck, Crash("@follower:3", start=NOW)).warnings == (
         "no fault of '@follower:3' ever started: check that name, or make more runs or longer ones",
     )
-    for dead in (KillActor("a/jurnal", start=NOW), Crash("b", start=At(100))):
+    for dead in (KillActor("a/jrnal", start=NOW), Crash("b", start=At(100))):
         assert hunted(struck, dead).exit_status == 3
     with pytest.raises(UnknownHostError, match=r"did you mean '@leader'(?s:.*)schedule 0"):
         hunted(Crash("@leeder", start=NOW))

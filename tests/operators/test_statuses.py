@@ -110,9 +110,9 @@ def test_a_misspelt_workload_beside_a_right_one_is_a_gap_even_within_a_limit():
             "objects-left-out:not-applied:ConfigMap-A",
         ),
         (
-            "{apiVersion: example.com/v1, kind: Databse, metadata: {name: a}}",
+            "{apiVersion: example.com/v1, kind: Daatbase, metadata: {name: a}}",
             3,
-            "objects-left-out:not-applied:Databse-a",
+            "objects-left-out:not-applied:Daatbase-a",
         ),
     ],
 )

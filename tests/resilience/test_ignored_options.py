@@ -53,7 +53,7 @@ def chart(tmp_path, monkeypatch):
         ("replicacount: 1", "replicaCount"),
         ("image: {tga: v2}", "image.tag"),
         ("cache: {sentinles: 1}", "cache.sentinels"),
-        ("cahce: {sentinels: 1}", "cache"),
+        ("cchae: {sentinels: 1}", "cache"),
         ("replicaCount: 1\nimage: {tag: v2}\ncache: {sentinels: 1, sentinel: 1}", None),
         ("replicaCounts: 1\nimages: []\nunrelated: 1\nworker2: {}", None),
         ("labels: {colours: red}\nports: {metric: 2}\nglobal: {registyr: b}", None),

@@ -293,7 +293,7 @@ INPUTS = [
     ),
     pytest.param(
         release(resource("Secret", "values", stringData={"password": "abcdefgh"}),
-                valuesFrom=[SECRET_VALUES[0] | {"valuesKey": "pasword", "targetPath": "a"}]),
+                valuesFrom=[SECRET_VALUES[0] | {"valuesKey": "psasword", "targetPath": "a"}]),
         [APP], marks=pytest.mark.reports("values-not-read"),
     ),
     pytest.param(

@@ -22,7 +22,7 @@ from kactors.scenario.manifest_files import leaves_of, texts_in
 from kactors.scenario.manifest_rendering import ChartOptions, values_in
 
 _SUBJECT: Final = "chart-values"
-#: Two names are a slip of each other from this likeness on, as ``enabled`` and ``enabeld`` are.
+#: Two names are a slip of each other from this likeness on, as ``replicas`` and ``repilcas`` are.
 _ALIKE: Final = 0.85
 #: The files of a chart, besides its templates, that declare or document values.
 _DECLARATIONS: Final = frozenset(

@@ -240,7 +240,7 @@ def _check_functions(
         )
 
 
-def _names_of(kinds: Sequence[type[Fault]]) -> list[str]:
+def _names_of(kinds: object) -> list[str]:
     __tracebackhide__ = True
     if isinstance(kinds, str) or not isinstance(kinds, Iterable):
         raise KactorsError("`kinds` is not a list: give classes of faults, as in kinds=[Kill]")
