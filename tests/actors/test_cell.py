@@ -523,7 +523,7 @@ class TestGivingUp:
         world.hosts["b"].machine.restart()
         world.run_for(1)
 
-        assert len(lives) == 2
+        assert (len(lives), len(world.given_up)) == (2, 1)
         assert ask(world, Ask(1)) == Answer(1)
 
     @every_world

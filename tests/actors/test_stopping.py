@@ -201,6 +201,7 @@ def test_callers_and_watchers_learn_of_a_failure_and_of_the_restart(policy, rest
     assert same(culprit, ActorFailedError("b/server", problem, restarts))
     assert same(bystander, ActorFailedError("b/server", problem, restarts, interrupted=True))
     assert watcher.downs == [("b/server", f"failed: {problem}{reason}")]
+    assert bool(world.given_up) == ("given up" in reason)
 
 
 @every_world
