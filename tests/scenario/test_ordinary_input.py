@@ -100,8 +100,9 @@ def test_every_file_that_is_skipped_is_noted(repository):
 
 @pytest.mark.parametrize("reader", READERS)
 def test_every_reader_of_folders_skips_other_files_with_a_warning(repository, reader):
-    if reader == "whatif":  # It has no verdict for the gap, so it refuses a broken link.
-        (repository / "gone.yaml").unlink()
+    if reader == "whatif":  # It has no verdict for the gap, so it refuses what it cannot open.
+        for name in ("gone.yaml", "loop.yaml", "pipe.yaml"):
+            (repository / name).unlink()
 
     with pytest.warns(UserWarning, match="not read, as|Docker Compose"):
         assert names(READERS[reader](repository)) == ["web"]
