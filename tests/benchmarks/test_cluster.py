@@ -7,6 +7,8 @@ from benchmarks import cluster
 pytestmark = pytest.mark.slow
 
 
+# In so small a cluster, a cut may meet no message.
+@pytest.mark.filterwarnings("ignore::kactors.errors.UntestedWarning")
 def test_five_minutes_are_five_minutes() -> None:
     """The standard life ends at five virtual minutes, also in a world with faults."""
     phases = cluster.five_minutes(1, 3, faults=True)

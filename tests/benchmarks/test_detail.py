@@ -20,7 +20,7 @@ class IsExact(Predicate):
         return "" if view.cluster.topology.detail == "exact" else "it is not exact"
 
 
-SCENARIO = attrs.evolve(SCENARIO, goals=(Eventually("exact", IsExact(), within=1),))
+SCENARIO = attrs.evolve(SCENARIO, goals=(Eventually("exact", IsExact(), within=1, baseline=True),))
 """
 
 

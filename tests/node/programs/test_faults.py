@@ -282,6 +282,7 @@ def test_a_container_has_the_clock_of_its_node_and_stands_still_with_it(tell, ki
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*process=.nothing.:kactors.errors.UntestedWarning")
 def test_a_fault_ends_one_process_or_the_container(tell):
     start(tell, "echo up; while :; do sleep 10000; echo sleep ended with $?; done")
 
