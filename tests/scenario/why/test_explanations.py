@@ -1279,7 +1279,7 @@ WORKLOADS = {
     ),
     "a neighbour with its name as a prefix is broken": (
         failure(
-            Running("web", 2),
+            Running("web", 1),
             web(),
             deployment("web-api", 1, container=requests("300")),
             Crash("n1", start=At(5)),
