@@ -64,8 +64,10 @@ def _is_command(items: list[Any] | tuple[Any, ...]) -> bool:
     """Return whether a list may have a password that only the word before it gives away."""
     if not all(isinstance(item, str) and WORD_BREAK not in item for item in items):
         return False
-    has_option = any(item.startswith("-") or item.upper() == "AUTH" for item in items)
-    return has_option or any(passwords_in(joined(items)))
+    if any(item.startswith("-") or item.upper() == "AUTH" for item in items):
+        return True
+    has_password = any(passwords_in(joined(items)))
+    return has_password and not any(any(passwords_in(item)) for item in items)
 
 
 def redact_document(text: str) -> str:
