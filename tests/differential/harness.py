@@ -77,8 +77,11 @@ def on_host(execute, lines, seed, **settings):
         results.extend(await execute(lines))
 
     with World(seed, **settings) as world:
+        unhandled = world.simulation.unhandled
+        unhandled.silence()  # Generated programs raise errors in callbacks on purpose.
         world.add_host("h").run_program(program)
         world.run_for(60)
+        assert [str(error) for error in unhandled.so_far() if error.is_assertion] == []
     return results
 
 
