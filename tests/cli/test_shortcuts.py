@@ -76,7 +76,7 @@ SCENARIO = Scenario(
     topology=Topology.of(1, 1, dns_replicas=0, detail="fast"),
     workload=(deployment("web", 1),),
     faults=FaultPlan((ClockJump("n1", 1, start=At(1)),)),
-    goals=(Eventually("up", Ready("web", 1 + IS_BROKEN), within=2),),
+    goals=(Eventually("up", Ready("web", 1 + IS_BROKEN), after=2, within=2),),
     chaos_s=3,
 )
 """
