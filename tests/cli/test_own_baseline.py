@@ -116,7 +116,7 @@ def test_a_pass_renews_its_baseline_and_an_inconclusive_check_does_not():
     before = baseline.read_text()
     again = f"{row.worse} --seed 1 --baseline {baseline} --json {baseline}"
 
-    assert call(row, f"{again} --strict").exit_code == 3
+    assert call(row, f"{again} --strict --accept=gone").exit_code == 3
     assert baseline.read_text() == before
 
     assert call(row, again).exit_code == 0
